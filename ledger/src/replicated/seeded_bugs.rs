@@ -35,7 +35,7 @@ pub enum SeededBug {
     CommitNotStored,
     /// A replica counts as in sync while it exchanges heartbeats, even if it gets no entries.
     LagIgnored,
-    /// An eviction also drops the segments that the archive database does not have yet.
+    /// A segment is evicted when it is its turn to be uploaded.
     EvictBeforeUpload,
     /// A failed read of the archive database returns no rows.
     OutageIsAbsence,

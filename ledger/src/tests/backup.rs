@@ -12,7 +12,7 @@ use std::time::Duration;
 
 type Objects = BTreeMap<String, Vec<u8>>;
 
-async fn pull(ledger: &Replicated, mut ids: Vec<ObjectId>) -> Objects {
+pub(super) async fn pull(ledger: &Replicated, mut ids: Vec<ObjectId>) -> Objects {
     let mut objects = Objects::new();
     while let Some(id) = ids.pop() {
         let object = ledger.object(&id).await.unwrap().unwrap();
@@ -29,7 +29,7 @@ fn image(objects: &Objects, group: u16) -> Image {
     Image::assemble(chunks.map(|(_, bytes)| bytes.clone()).collect()).unwrap()
 }
 
-fn restore(objects: &Objects) -> Result<Disks, RestoreError> {
+pub(super) fn restore(objects: &Objects) -> Result<Disks, RestoreError> {
     let disks = Disks::default();
     let recovery = Recovery { at: WallMs(9_000_000), replaces: ClusterId(1), restored_at: None };
     let mut restore = Restore::begin(

@@ -14,6 +14,7 @@ mod in_sync;
 mod joins;
 mod levels;
 mod log_store;
+mod offload;
 mod random_faults;
 mod recovery;
 mod removed;

@@ -7,13 +7,17 @@
 
 use crate::support::ManualWallClock;
 use domain::machine::Machine;
+use forwarding::random::SeededRandom;
 use futures_util::future::join_all;
 use ledger::replicated::bootstrap::{InitialSet, Layout};
-use ledger::replicated::{HistoryRetention, NodeMetadata, Parts, Retention, Settings};
-use ledger::{
-    BoxFuture, DiskId, Encrypted, IndexStore, Lane, Ledger, MemoryDisk, MemoryIndex, Peers,
-    Replicated, SledIndex, StorageKeys, Store, Unreachable,
+use ledger::replicated::{
+    HistoryRetention, NodeMetadata, OffloadSettings, OffloadStatus, Parts, Retention, Settings,
 };
+use ledger::{
+    BoxFuture, DiskId, Encrypted, IndexStore, Lane, Ledger, MemoryArchive, MemoryDisk, MemoryIndex,
+    Peers, Reach, Replicated, SledIndex, StorageKeys, Store, Unreachable,
+};
+use proto::archive::ArchiveDatabase;
 use proto::cipher::Secret;
 use proto::record::BanReason;
 use proto::record::command::{Command, Idempotency, Outcome, Proposal, TripStep};
@@ -91,6 +95,12 @@ impl SingleNodeLedger {
         });
         ledger.leadership().wait_for(|led| led.len() == 2).await.unwrap();
         Self { ledger, clock, sweep_ms, count: AtomicU64::new(0) }
+    }
+
+    /// Lets rides and trails move to a database after one day.
+    fn offload_to(&self, database: Arc<dyn ArchiveDatabase>) {
+        let rng = Arc::new(SeededRandom::from_os().unwrap());
+        self.ledger.start_offloading(OffloadSettings { database, local_ms: DAY_MS, rng });
     }
 
     fn next(&self) -> u64 {
@@ -172,6 +182,14 @@ impl SingleNodeLedger {
             self.clock.wall_ms.fetch_add(self.sweep_ms, Ordering::Relaxed);
             while self.ledger.applied_until(GROUP).unwrap().1 < self.clock.wall() {
                 tokio::time::sleep(Duration::from_millis(500)).await;
+            }
+            // The uploads and the eviction that follow a sweep must not be taken for the next one.
+            while let Some(OffloadStatus { problem, .. }) = self.ledger.offload_status() {
+                assert_eq!(problem, None);
+                tokio::time::sleep(Duration::from_secs(2)).await;
+                if self.ledger.offload_status().is_some_and(|it| it.pending_segments == 0) {
+                    break;
+                }
             }
         }
         // The last snapshot is written.
@@ -256,6 +274,35 @@ async fn the_third_year_takes_no_more_room_than_the_second_and_an_idle_partition
 }
 
 #[tokio::test(start_paused = true)]
+async fn with_an_archive_database_the_fourth_month_takes_no_more_room_than_the_first() {
+    let (disks, database) = (InMemory::default(), MemoryArchive::default());
+    let solo = disks.open(DAY_MS).await;
+    solo.offload_to(Arc::new(database.clone()));
+    let pair = solo.register("Ada").await;
+    let mut trips = Vec::new();
+    let mut months = [[0; 2]; 4];
+    for [disk, memory] in &mut months {
+        for _ in 0..30 {
+            for _ in 0..3 {
+                trips.push(solo.ride(pair, "1 Example Road", 20).await);
+            }
+            solo.pass(DAY_MS).await;
+            let replica = solo.ledger.replicas().pop().unwrap();
+            *disk = disks.rows().iter().map(Vec::len).sum::<usize>().max(*disk);
+            *memory = (replica.values + replica.segments + replica.entries).max(*memory);
+        }
+    }
+    for (first, fourth) in months[0].into_iter().zip(months[3]) {
+        assert!(fourth * 10 <= first * 11, "the most bytes, and things in memory: {months:?}");
+    }
+    for trip in trips {
+        assert!(solo.has(Key::Trip(trip)).await);
+    }
+    solo.pass(140 * DAY_MS).await;
+    assert_eq!(database.content().rows(), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn three_days_after_an_erasure_no_row_has_the_person_and_the_others_keep_their_rides() {
     let disks = InMemory::default();
     let solo = disks.open(HOUR_MS).await;
@@ -268,8 +315,7 @@ async fn three_days_after_an_erasure_no_row_has_the_person_and_the_others_keep_t
         solo.pass(rest_ms).await;
     }
     let everything = async || {
-        let opened =
-            solo.ledger.page(GROUP, Vec::new(), None, 10_000, ledger::Reach::ALL).await.unwrap();
+        let opened = solo.ledger.page(GROUP, Vec::new(), None, 10_000, Reach::ALL).await.unwrap();
         [disks.rows(), opened.into_iter().map(|(_, value)| value).collect()].concat()
     };
     let has = |rows: &[Vec<u8>], mark: &[u8]| {
@@ -298,11 +344,7 @@ async fn three_days_after_an_erasure_no_row_has_the_person_and_the_others_keep_t
     let left = everything().await;
     assert!(!has(&left, b"Zyxx") && !has(&left, &secret) && has(&left, b"Other Road"));
     assert_eq!(
-        solo.ledger
-            .page(GROUP, Key::of_driver(other.1), None, 9, ledger::Reach::ALL)
-            .await
-            .unwrap()
-            .len(),
+        solo.ledger.page(GROUP, Key::of_driver(other.1), None, 9, Reach::ALL).await.unwrap().len(),
         3
     );
 

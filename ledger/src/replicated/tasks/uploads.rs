@@ -178,12 +178,14 @@ impl Turn<'_> {
             return Err(OffloadProblem::RecordsMissing.into());
         }
         progress.uploaded = cursor.last.map_or(0, |last| last.number);
-        let mut held = status.held;
-        if ledger.0.settings.seeded_bugs.has(SeededBug::EvictBeforeUpload) {
-            let newest = archive.segments_after(series.class, 0).last();
-            held = held.and(newest.map(|(id, segment)| key.segment_ref(id.number, segment)));
+        if ledger.0.settings.seeded_bugs.has(SeededBug::EvictBeforeUpload)
+            && status.held.is_some()
+            && let Some((id, segment)) =
+                archive.segments_after(series.class, progress.uploaded).next()
+        {
+            return self.evict(&archive, key.segment_ref(id.number, segment), held_since).await;
         }
-        if let Some(held) = held {
+        if let Some(held) = status.held {
             self.evict(&archive, held, held_since).await?;
         }
         if progress.swept_at != swept.at {
