@@ -13,13 +13,13 @@ use tokio::time::sleep;
 
 /// The days around [`libc_overrides::EPOCH`], with room for time zones and wrong clocks. A node
 /// that starts with a wrong clock may also date rides a year earlier or later.
-const DAYS: [&str; 3] = [
+pub(super) const DAYS: [&str; 3] = [
     "from=2023-11-12&to=2023-11-17",
     "from=2022-11-12&to=2022-11-17",
     "from=2024-11-11&to=2024-11-16",
 ];
 /// The cities that a run can have.
-const CITIES: [u16; 2] = [1, 2];
+pub(super) const CITIES: [u16; 2] = [1, 2];
 /// Rows in a page. It is small, so that a daybook has several.
 const PAGE: usize = 16;
 /// How long the last row may take. A rider's partition writes it when it learns that the driver is

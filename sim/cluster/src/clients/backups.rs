@@ -1,10 +1,13 @@
 //! A job that takes backups while faults happen. It restores each one, starts a ledger on it, and
-//! checks what that has.
+//! checks what that has. With an archive database, it also rehearses the adoption of that.
 
 use super::City;
+use crate::clients::old_records::{is_drained, retry};
 use crate::clients::phone::Phone;
 use crate::invariants::{Violation, restored};
+use crate::world::archive::SimulatedArchive;
 use crate::world::clock::TrueClock;
+use crate::world::libc_overrides;
 use api::{BackupBegun, BackupLink, BackupObject};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,13 +15,15 @@ use domain::machine::Machine;
 use futures_util::future::join_all;
 use ledger::replicated::backup::{Image, Restore};
 use ledger::replicated::bootstrap::ClusterId;
-use ledger::replicated::{Parts, Recovery, Settings};
+use ledger::replicated::{OffloadProblem, OffloadStatus, Parts, Recovery, Settings};
 use ledger::{
-    BoxFuture, DiskId, Lane, Ledger, MemoryDisk, MemoryIndex, Peers, Replicated, StorageKeys,
-    Unreachable,
+    ArchiveContent, BoxFuture, DiskId, Lane, Ledger, MemoryDisk, MemoryIndex, Peers, Reach,
+    Replicated, StorageKeys, Unreachable,
 };
-use proto::NodeId;
+use proto::archive::Adoption;
+use proto::record::Key;
 use proto::units::Clock;
+use proto::{NodeId, RiderId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::ops::Range;
@@ -29,6 +34,8 @@ use std::time::Duration;
 /// The pause between two backups, in milliseconds.
 const PAUSE_MS: Range<u64> = 2_000..8_000;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a restored ledger may take to compare all partitions with the database, or to upload.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Decrypted objects, by name.
 type BackupObjects = BTreeMap<String, Vec<u8>>;
@@ -40,11 +47,17 @@ pub async fn run(city: Rc<City>) {
     while !city.is_closing() && !city.is_closed() {
         city.pause(phone.rng().ms(PAUSE_MS)).await;
         let before = city.history.read();
+        let credits = city.old_records.credits();
         // A backup may fail while nodes are down.
         let Some(names) = pull(&city, &mut phone, &mut stored).await else { continue };
         stored.retain(|name, _| names.contains(name));
         match restore(&stored).await {
             Ok(ledger) => {
+                if let Some(live) = city.cluster.archives().first()
+                    && let Err(what) = rehearse(&ledger, live, &credits).await
+                {
+                    city.report_violations([Violation::new(restored::NAME, what)]);
+                }
                 city.report_violations(restored::check(&ledger, &before).await);
                 ledger.stop().await;
                 tracing::info!(objects = stored.len(), "restored and verified a backup");
@@ -54,6 +67,64 @@ pub async fn run(city: Rc<City>) {
             }
         }
     }
+}
+
+/// Connects a restored ledger to the archive database. It must read old records there and change
+/// nothing, until it adopts the database. It gets a copy, because the live cluster writes to its
+/// own database all the time, and must stay its owner.
+async fn rehearse(
+    ledger: &Replicated,
+    live: &SimulatedArchive,
+    credits: &[(RiderId, usize)],
+) -> Result<(), String> {
+    let before = live.content();
+    // In the first seconds, the database has no owner, and any cluster may claim it.
+    if before == ArchiveContent::default() {
+        return Ok(());
+    }
+    let copy = live.copy();
+    ledger.start_offloading(Arc::clone(&copy).settings(0));
+    check_credits(ledger, credits).await?;
+    let has_read_evicted = copy.counts().reads > 0;
+    wait_for_status(ledger, "before the adoption", |status| {
+        status.unchecked_series == 0 && status.problem == Some(OffloadProblem::OtherOwner)
+    })
+    .await?;
+    if copy.content() != before {
+        return Err("it has changed the database of another cluster".to_owned());
+    }
+    ledger.adopt_archive(Adoption::TakeOver).await.map_err(|why| format!("cannot adopt: {why}"))?;
+    wait_for_status(ledger, "after the adoption", is_drained).await?;
+    check_credits(ledger, credits).await?;
+    if has_read_evicted {
+        live.count_rehearsal();
+    }
+    Ok(())
+}
+
+/// Checks that each of these riders has at least so many entries in their wallet.
+async fn check_credits(ledger: &Replicated, credits: &[(RiderId, usize)]) -> Result<(), String> {
+    for &(rider, confirmed) in credits {
+        let group = ledger.partitions().group(rider.slot());
+        let page = ledger.page(group, Key::wallet_prefix(rider), None, usize::MAX, Reach::ALL);
+        let found = page.await.map_err(|why| format!("{group} cannot be read: {why}"))?.len();
+        if found < confirmed {
+            return Err(format!("has {found} of the {confirmed} credits of {rider}"));
+        }
+    }
+    Ok(())
+}
+
+async fn wait_for_status(
+    ledger: &Replicated,
+    when: &str,
+    is_wanted: fn(&OffloadStatus) -> bool,
+) -> Result<(), String> {
+    let look = async || match ledger.offload_status() {
+        Some(status) if is_wanted(&status) => Ok(()),
+        other => Err(format!("has {other:?} {when}")),
+    };
+    retry(libc_overrides::now() + UPLOAD_TIMEOUT, look).await.map_or(Ok(()), Err)
 }
 
 /// Adds the objects of a new backup that are not stored yet. Returns the names of all.

@@ -10,6 +10,7 @@ pub mod incidents;
 pub mod live_map;
 pub mod network;
 pub mod office;
+pub mod old_records;
 pub mod people;
 pub mod phone;
 pub mod position_probe;
@@ -22,6 +23,7 @@ pub mod write_probe;
 
 use crate::clients::incidents::Emergencies;
 use crate::clients::office::Office;
+use crate::clients::old_records::OldRecords;
 use crate::clients::people::{drive, ride, ride_from_outskirts};
 use crate::clients::phone::{ClientContext, Party, Phone, Refused, RetryMode, get_once};
 use crate::clients::regions::Regions;
@@ -134,6 +136,7 @@ pub struct City {
     pub emergencies: Emergencies,
     /// What has become of the first of two regions.
     pub regions: Regions,
+    pub old_records: OldRecords,
     /// Number of pictures that the live map has shown.
     pub pictures: Cell<usize>,
     /// Number of hails that their driver accepted.
@@ -210,6 +213,7 @@ impl City {
             office: Office::default(),
             emergencies: Emergencies::default(),
             regions: Regions::default(),
+            old_records: OldRecords::default(),
             pictures: Cell::default(),
             hailed_rides: Cell::default(),
             waiting_bills: Cell::default(),
@@ -406,6 +410,9 @@ impl City {
         if self.workload == Workload::Chaotic && self.rested.get().is_some() {
             self.report_violations(accountant::audit(&self).await);
         }
+        if self.plan.has(Feature::Archive) {
+            old_records::audit(&self).await;
+        }
         if self.plan.sets_clocks() {
             let found = bills::check(self.people.take_honest_rides(HONEST_RIDES_AT).await);
             self.report_violations(
@@ -433,9 +440,15 @@ impl City {
             tasks.push(spawn_local(actor_load::cycle_queue(city())));
             tasks.push(spawn_local(actor_load::upload_trails(city())));
         }
+        if has(Feature::Archive) {
+            tasks.extend(old_records::all(self));
+        }
+        // A backup of the second region would lack what clients have seen in the first.
+        if has(Feature::Payments) || has(Feature::Archive) && !has(Feature::TwoRegions) {
+            tasks.push(spawn_local(backups::run(city())));
+        }
         tasks.extend(has(Feature::TwoRegions).then(|| spawn_local(regions::take_over(city()))));
         tasks.extend(has(Feature::Hails).then(|| spawn_local(people::hail(city()))));
-        tasks.extend(has(Feature::Payments).then(|| spawn_local(backups::run(city()))));
         tasks.extend(has(Feature::LiveMap).then(|| spawn_local(live_map::run(city()))));
         tasks.extend(has(Feature::Unscaled).then(|| spawn_local(duty_probe::run(city()))));
         tasks

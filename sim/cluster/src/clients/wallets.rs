@@ -5,9 +5,11 @@
 //! account `wallets` says the same. The shares of each split sum to its fare, and each confirmed
 //! one has arrived.
 
+use crate::clients::old_records::savers;
 use crate::clients::phone::{Party, Phone};
 use crate::clients::{City, expect_success};
 use crate::invariants::Violation;
+use crate::plan::feature::Feature;
 use api::{Rider, Split};
 use futures_util::future::join_all;
 use proto::{PaymentId, RiderId, TripId};
@@ -73,12 +75,14 @@ pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violatio
     let ids =
         payments.prepaid.iter().flat_map(|trip| [PaymentId::of(*trip), PaymentId::of_tip(*trip)]);
     ids.filter_map(|id| payments.collected(id)).for_each(|money| spent.credit(&money));
-    for n in 0..city.plan.riders {
-        let read =
-            expect_success("reading a rider", phone.get(&format!("/v1/riders/{}", rider(n))).await);
+    let savers = savers().filter(|_| city.plan.has(Feature::Archive)).map(|(_, id)| (id, false));
+    for (id, is_riding) in (0..city.plan.riders).map(|n| (rider(n), true)).chain(savers) {
+        let read = expect_success("reading a rider", phone.get(&format!("/v1/riders/{id}")).await);
         for balance in from_value::<Rider>(read).expect("a rider").balances {
             books.add(&balance.currency, balance.balance_minor);
-            spent.add(&balance.currency, balance.balance_minor - FUNDED_MINOR);
+            if is_riding {
+                spent.add(&balance.currency, balance.balance_minor - FUNDED_MINOR);
+            }
         }
     }
     for (what, sums) in [("the account `wallets`", books), ("credits less bills", spent)] {

@@ -4,7 +4,7 @@
 
 use super::Violation;
 use domain::machine::Machine;
-use ledger::{Ledger, Replicated};
+use ledger::{Ledger, Reach, Replicated};
 use proto::codec;
 use proto::machine::StateMachine;
 use proto::record::rides::trip::PastTrip;
@@ -78,10 +78,12 @@ pub async fn check(ledger: &Replicated, before: &[Observation]) -> Vec<Violation
             machine.restore(key, value).expect("a value of this build");
         }
         machine.check_invariants();
-        let all = ledger
-            .page(group, Vec::new(), None, usize::MAX, ledger::Reach::ALL)
-            .await
-            .expect("it leads");
+        let all = match ledger.page(group, Vec::new(), None, usize::MAX, Reach::ALL).await {
+            Ok(all) => all,
+            Err(why) => {
+                return vec![Violation::new(NAME, format!("{group} cannot be read: {why}"))];
+            }
+        };
         records.0.extend(
             all.into_iter().map(|(key, value)| (Key::from_bytes(&key).expect("a key"), value)),
         );

@@ -39,6 +39,8 @@ pub enum Feature {
     SpareCars,
     /// The town lies within one ring key, so no other node can hide a failing owner
     OneRingKey,
+    /// Old records move to a database, which has outages and is restored from backups
+    Archive,
     /// Cars drive half as fast as nodes estimate
     SlowCars,
     /// One fault of 40 s instead of many short ones

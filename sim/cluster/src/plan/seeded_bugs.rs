@@ -117,6 +117,8 @@ pub const ALL: &[SeededBug] = &[
         "a replica that gets heartbeats but no entries stays ready",
         "--plain --nodes 3 --with long-fault --only mtu-black-hole",
     ),
+    bug("evict-before-upload", "nodes evict segments that the database does not have yet", ARCHIVE),
+    bug("outage-is-absence", "a failed read of the database counts as no records", ARCHIVE),
 ];
 
 const PLAIN: &str = "--plain --nodes 3";
@@ -131,6 +133,7 @@ const RETRIES: &str =
 const SHARED: &str = "--plain --nodes 3 --with shared-rides,slow-cars --only slow-link";
 const PAYMENTS: &str =
     "--plain --nodes 3 --with payments,actor-panics,spare-cars --only lossy-link";
+const ARCHIVE: &str = "--plain --nodes 3 --with archive --only slow-link";
 const OFFICE: &str = "--plain --nodes 3 --with office --only slow-link";
 const EMERGENCIES: &str =
     "--plain --nodes 3 --with emergencies --only power-loss,majority-loss,slow-disk";

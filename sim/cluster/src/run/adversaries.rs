@@ -128,6 +128,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         provider: Some(Arc::clone(&provider)),
         centre: None,
         sink: None,
+        archives: Vec::new(),
         actor_panics: None,
     };
     let cluster = Cluster::start(&mut sim, plan);

@@ -86,6 +86,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         provider: None,
         centre: None,
         sink: None,
+        archives: Vec::new(),
         actor_panics: None,
     };
     let cluster = Cluster::start(&mut sim, plan);

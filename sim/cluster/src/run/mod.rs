@@ -16,6 +16,7 @@ use crate::plan::options::Options;
 use crate::plan::schedule::{PARTITIONS, Scenario, Schedule};
 use crate::plan::seeded_bugs::UNBOUNDED_RETRIES;
 use crate::world::actor_panics::{ActorPanics, PanicCounts};
+use crate::world::archive::{ArchiveCounts, SimulatedArchive};
 use crate::world::centre::{SETTINGS, SimulatedCentre};
 use crate::world::commands::CommandCounts;
 use crate::world::libc_overrides;
@@ -119,6 +120,7 @@ impl Job {
         flags.extend(of_features.flat_map(|(_, flags)| *flags).map(ToString::to_string));
         let node_bug = self.seeded_bug.iter().filter(|name| *name != UNBOUNDED_RETRIES);
         flags.extend(node_bug.map(|name| format!("--seeded-bug={name}")));
+        let databases = if plan.has(Feature::Archive) { plan.regions() } else { 0 };
         ClusterSpec {
             seed,
             initial_nodes: plan.initial_nodes,
@@ -131,6 +133,7 @@ impl Job {
             provider: plan.has(Feature::Payments).then(|| Arc::new(SimulatedProvider::new(seed))),
             centre: plan.has(Feature::Emergencies).then(|| Arc::new(SimulatedCentre::new(seed))),
             sink: plan.has(Feature::Payments).then(|| Arc::new(SimulatedSink::new(seed))),
+            archives: SimulatedArchive::for_regions(databases, plan.sets_clocks()),
             actor_panics: plan.actor_panic_period().map(|it| Arc::new(ActorPanics::new(seed, it))),
         }
     }
@@ -162,6 +165,7 @@ pub struct Outcome {
     pub faults: Vec<FaultRecord>,
     /// Injected panics by actor kind.
     pub actor_panics: BTreeMap<String, PanicCounts>,
+    pub archive: ArchiveCounts,
     pub takeovers: Vec<Takeover>,
     /// What riders and drivers achieved.
     pub done: ClientStats,
@@ -404,6 +408,7 @@ fn outcome(
         invalid,
         faults,
         actor_panics: city.cluster.actor_panics().map(ActorPanics::counts).unwrap_or_default(),
+        archive: city.cluster.archives().first().map(|it| it.counts()).unwrap_or_default(),
         takeovers: city.takeovers.borrow().done(),
         done,
         availability,
@@ -444,6 +449,7 @@ fn count_effects(feature: Feature, city: &City, outcome: &Outcome) -> u64 {
             city.cluster.cluster_infos().values().map(|it| it.splits.version).max().unwrap_or(0)
         }
         Feature::SmallGains => city.counters.next_rides.get() + accepted("Reassign"),
+        Feature::Archive => outcome.archive.reads,
         // These shape every ride.
         Feature::SpareCars | Feature::OneRingKey | Feature::SlowCars | Feature::Unscaled => {
             outcome.done.carried as u64

@@ -1,6 +1,7 @@
 //! The simulated machines: network, clocks, disks, and the nodes that run on them.
 
 pub mod actor_panics;
+pub mod archive;
 pub mod centre;
 pub mod clock;
 pub mod commands;

@@ -4,6 +4,7 @@
 use crate::plan::fault::DiskState;
 use crate::random::SeededRng;
 use crate::world::actor_panics::ActorPanics;
+use crate::world::archive::SimulatedArchive;
 use crate::world::centre::SimulatedCentre;
 use crate::world::clock::{ClockOffset, WrongClock};
 use crate::world::commands::CommandCounter;
@@ -22,7 +23,7 @@ use domain::payments::provider::Provider;
 use forwarding::metrics::RequestLabels;
 use forwarding::random::SeededRandom;
 use ledger::replicated::AgreedClock;
-use ledger::replicated::{ClusterInfo, NodeMetadata, Retention};
+use ledger::replicated::{ClusterInfo, NodeMetadata, OffloadStatus, Retention};
 use ledger::{MemoryDisk, Replicated, TaskMonitor};
 use node::startup::{PriorityThreads, Storage};
 use node::telemetry::metrics::Metrics;
@@ -46,6 +47,9 @@ const RETENTION: Retention = Retention {
     segment_bytes: 2_000,
     snapshot_entries: 60,
 };
+
+/// Only a sweep advances the time by which segments are evicted, so it must come more often.
+const RETENTION_WITH_ARCHIVE: Retention = Retention { sweep_ms: 4_000, ..RETENTION };
 
 /// The keys that regions share.
 const SEAL_KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/seal_keys.json");
@@ -82,6 +86,8 @@ pub struct ClusterSpec {
     pub centre: Option<Arc<SimulatedCentre>>,
     /// A sink of events. `None` if nobody wants them.
     pub sink: Option<Arc<SimulatedSink>>,
+    /// The archive database of each region. Empty if nodes keep all history.
+    pub archives: Vec<Arc<SimulatedArchive>>,
     /// Makes actors panic. `None` if the run does not have this fault.
     pub actor_panics: Option<Arc<ActorPanics>>,
 }
@@ -169,7 +175,8 @@ impl Machine {
             let disks = self.disks.borrow();
             (disks.log.open(), disks.snapshots.open(), disks.incidents.open())
         };
-        let retention = RETENTION;
+        let archive = self.plan.archives.get(self.region).cloned();
+        let retention = if archive.is_some() { RETENTION_WITH_ARCHIVE } else { RETENTION };
         let environment = NodeDeps {
             net: Arc::new(SimulatedNetwork {
                 machine: self.index,
@@ -193,7 +200,7 @@ impl Machine {
             provider: self.plan.provider.clone().map(|provider| provider as Arc<dyn Provider>),
             channel: self.plan.centre.clone().map(|centre| centre as Arc<dyn Channel>),
             region_transport: Some(Arc::new(RegionLink)),
-            archive: None,
+            archive: archive.map(|database| database.settings(!rng_seed)),
             sinks: self.plan.sink.clone().map(SimulatedSink::target).into_iter().collect(),
             monitor: TaskMonitor::default(),
             panic_injector: self.plan.actor_panics.clone().map(ActorPanics::injector),
@@ -320,6 +327,11 @@ impl Cluster {
     /// The sink that gets the events of all nodes.
     pub fn sink(&self) -> Option<&Arc<SimulatedSink>> {
         self.plan.sink.as_ref()
+    }
+
+    /// The archive database of each region. Empty if the run has none.
+    pub fn archives(&self) -> &[Arc<SimulatedArchive>] {
+        &self.plan.archives
     }
 
     /// The fault that makes actors panic, if the run has it.
@@ -508,6 +520,15 @@ impl Cluster {
     /// How many records the replicas of a machine have read or changed.
     pub fn visits(&self, index: usize) -> u64 {
         self.machine(index).ledger.borrow().as_ref().map_or(0, Replicated::visits)
+    }
+
+    /// The state of tiered storage that each running node reports.
+    pub fn offload_statuses(&self) -> BTreeMap<usize, OffloadStatus> {
+        let status = |index| {
+            let ledger = self.machine(index).ledger.borrow().clone()?;
+            Some((index, ledger.offload_status()?))
+        };
+        self.running().into_iter().filter_map(status).collect()
     }
 
     /// How often each running node has served its part of the live map since its start.

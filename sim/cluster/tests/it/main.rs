@@ -8,6 +8,7 @@
 //! * `SIM_TRACES=<dir> ...` writes traces that differ to that folder, for `diff`.
 
 mod actor_panics;
+mod archive;
 mod budget;
 mod cell_replicas;
 mod clocks;

@@ -35,7 +35,8 @@ async fn board_after_failover(world: &World) -> Ride {
 #[test]
 fn rides_of_a_lost_region_go_on_in_another_one_during_random_faults() {
     for seed in seeds(1) {
-        assert!(run_checked(seed, "--with two-regions,slow-cars").done.restored > 0);
+        let outcome = run_checked(seed, "--with two-regions,slow-cars --without archive");
+        assert!(outcome.done.restored > 0);
     }
 }
 
