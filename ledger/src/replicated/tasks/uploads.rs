@@ -78,9 +78,15 @@ impl Replicated {
             let mut due: Vec<_> = led.into_iter().filter_map(|it| self.due(it)).collect();
             // A series that always fails must not keep the others from their turns.
             due.sort_by_key(|(series, known)| (known.as_ref().map(|it| it.checked_at), *series));
-            for (series, known) in due {
-                if self.take_turn(&settings, series, known).await.is_err() {
-                    break;
+            let mut turns = due.into_iter();
+            while let Some((series, known)) = turns.next() {
+                if let Err(problem) = self.take_turn(&settings, series, known).await {
+                    // The series that were never checked belong to the backlog too.
+                    let failed = SeriesProgress { problem: Some(problem), ..Default::default() };
+                    let mut progress = self.0.offload.progress.lock();
+                    for (series, _) in turns.by_ref() {
+                        progress.entry(series).or_insert_with(|| failed.clone());
+                    }
                 }
             }
             let progress = self.0.offload.progress.lock();
