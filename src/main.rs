@@ -101,6 +101,9 @@ enum Tool {
     /// Back a running cluster up to a folder or to S3, check backups, or restore one.
     #[command(subcommand)]
     Backup(Box<commands::backup::BackupCommand>),
+    /// Take over the archive database, which holds old rides. `hansom ring` shows its backlog.
+    #[command(subcommand)]
+    Archive(Box<commands::archive::ArchiveCommand>),
     /// Print the link with which a person signs in, such as the first operator.
     Invite(Box<commands::invite::InviteArgs>),
     /// Export or erase all data of a rider or driver, as the GDPR requires.
@@ -220,6 +223,7 @@ async fn run(command: Tool) -> ExitCode {
         Tool::Client(args) => commands::client::run(*args).await,
         Tool::Sos(args) => commands::run_sos_command(*args).await,
         Tool::Backup(command) => commands::backup::run(*command).await,
+        Tool::Archive(command) => commands::archive::run(*command).await,
         Tool::Invite(args) => commands::invite::run(*args).await,
         Tool::Person(command) => commands::person::run(*command).await,
         Tool::Ledger(command) => commands::ledger::run(command),

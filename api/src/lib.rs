@@ -42,6 +42,7 @@ mod sos;
 pub mod sse;
 pub mod text;
 
+pub use admin::archive::*;
 pub use admin::backups::*;
 pub use admin::cluster::*;
 pub use admin::desk::*;

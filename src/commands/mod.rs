@@ -1,8 +1,9 @@
 //! The commands for operators and developers. `hansom ring`, `hansom lookup`, `hansom policy`,
 //! `hansom documents`, `hansom zones`, `hansom region`, `hansom node drain`, `hansom payments`,
-//! `hansom client`, `hansom sos`, `hansom person` and `hansom backup` query a running node.
-//! `hansom ledger` reads a data directory.
+//! `hansom client`, `hansom sos`, `hansom person`, `hansom archive` and `hansom backup` query a
+//! running node. `hansom ledger` reads a data directory.
 
+pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod client;
 mod documents;
@@ -30,7 +31,8 @@ pub(crate) use sos::{SosArgs, run_sos_command};
 pub(crate) use zones::{ZonesArgs, run_zones_command};
 
 use api::UrlPath;
-use api::{Cluster, Lookup, Problem};
+use api::{Cluster, Lookup, Problem, Warning};
+use archive::NodeBacklog;
 use connectors::secret::{Secret, SecretFile};
 use hints::hint;
 use node::print;
@@ -42,7 +44,7 @@ use std::convert::Infallible;
 use std::fmt::Display;
 use std::process::ExitCode;
 use std::time::Duration;
-use warnings::{Ring, fetch_warnings, not_ready};
+use warnings::{fetch_nodes, not_ready};
 
 /// How long a node may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -198,6 +200,19 @@ fn root_cause(error: &reqwest::Error) -> String {
     cause.to_string()
 }
 
+/// The cluster, and what an operator should look at.
+#[derive(Debug, Serialize)]
+struct Ring {
+    #[serde(flatten)]
+    cluster: Cluster,
+    /// Why the node is not ready. Empty if it is.
+    reasons: Vec<String>,
+    /// `None` if the node did not tell them.
+    warnings: Option<Vec<Warning>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    archive: Vec<NodeBacklog>,
+}
+
 /// `hansom ring`.
 pub(crate) async fn run_ring_command(args: RingArgs) -> ExitCode {
     if args.partitions {
@@ -208,7 +223,9 @@ pub(crate) async fn run_ring_command(args: RingArgs) -> ExitCode {
         Ok(cluster) => {
             let reasons = if cluster.ready { Vec::new() } else { not_ready(target).await };
             // A gateway gets no warnings, and an older node has none.
-            Ok(Ring { cluster, reasons, warnings: fetch_warnings(target).await.ok().flatten() })
+            let nodes = fetch_nodes(target).await.ok().flatten();
+            let archive = nodes.as_ref().map(NodeBacklog::all).unwrap_or_default();
+            Ok(Ring { cluster, reasons, warnings: nodes.map(|it| it.warnings), archive })
         }
         Err(ToolError::Refused { node, status, problem }) => {
             // A node that waits for its seeds names them only there.
@@ -426,10 +443,14 @@ fn ring_table(ring: &Ring) -> String {
         (false, false) => format!("not ready: {}", ring.reasons.join(", ")),
     };
     let splits = split_table(view);
+    let archive = match ring.archive.as_slice() {
+        [] => String::new(),
+        backlogs => format!("\n{}", archive::table(backlogs)),
+    };
     let warnings = warnings::lines(ring.warnings.as_deref());
     format!(
         "cluster {} ({}), view of {} ({ready})\n{members}\npartitions {partitions} · feature level \
-         {level} · ring {} · split table {}{splits}\n{warnings}",
+         {level} · ring {} · split table {}{splits}{archive}\n{warnings}",
         view.cluster, view.cluster_id, view.node, view.ring_version, view.split_version
     )
 }
@@ -489,7 +510,7 @@ mod tests {
             level: None,
         };
         let reasons = vec!["sees 1 of the 2 members it must see".to_owned()];
-        let ring = Ring { cluster, reasons, warnings: Some(Vec::new()) };
+        let ring = Ring { cluster, reasons, warnings: Some(Vec::new()), archive: Vec::new() };
         let text = ring_table(&ring);
         assert!(text.contains("not ready: sees 1"), "{text}");
     }

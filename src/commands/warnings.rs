@@ -3,20 +3,8 @@
 
 use super::{NodeOption, RESPONSE_TIMEOUT, ToolError, address, open};
 use api::sse::Parser;
-use api::{Cluster, LiveNodes, Readiness, Warning};
+use api::{LiveNodes, Readiness, Warning};
 use reqwest::Method;
-use serde::Serialize;
-
-/// The cluster, and what an operator should look at.
-#[derive(Debug, Serialize)]
-pub(super) struct Ring {
-    #[serde(flatten)]
-    pub(super) cluster: Cluster,
-    /// Why the node is not ready. Empty if it is.
-    pub(super) reasons: Vec<String>,
-    /// `None` if the node did not tell them.
-    pub(super) warnings: Option<Vec<Warning>>,
-}
 
 /// Returns why a node is not ready; nothing if it does not tell.
 pub(super) async fn not_ready(target: &NodeOption) -> Vec<String> {
@@ -26,8 +14,8 @@ pub(super) async fn not_ready(target: &NodeOption) -> Vec<String> {
     response.json::<Readiness>().await.map_or(Vec::new(), |readiness| readiness.reasons)
 }
 
-/// Reads the warnings. The caller must be an operator.
-pub(super) async fn fetch_warnings(target: &NodeOption) -> Result<Option<Vec<Warning>>, ToolError> {
+/// Reads the state of the nodes, with the warnings. The caller must be an operator.
+pub(super) async fn fetch_nodes(target: &NodeOption) -> Result<Option<LiveNodes>, ToolError> {
     let query = [("layers", "nodes")];
     let (node, mut stream) = open(target, Method::GET, "/v1/live", &query, None).await?;
     let mut parser = Parser::for_live_map();
@@ -40,7 +28,7 @@ pub(super) async fn fetch_warnings(target: &NodeOption) -> Result<Option<Vec<War
             break;
         }
         if let Some(nodes) = nodes(&mut parser) {
-            return Ok(Some(nodes.warnings));
+            return Ok(Some(nodes));
         }
     }
     Ok(None)

@@ -573,6 +573,8 @@ impl Contract {
             |request| request,
         )
         .await;
+        self.assert_refused("POST /v1/cluster/archive/adopt", "NO_SUCH_PATH", |request| request)
+            .await;
         self.assert_refused("DELETE /v1/cluster/nodes/77", "NODE_NOT_FOUND", |request| request)
             .await;
         self.assert_refused("DELETE /v1/cluster/nodes/3", "NODE_IN_USE", |request| request).await;

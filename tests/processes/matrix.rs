@@ -201,6 +201,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/cluster/nodes/{id}/activate", "O"),
     ("DELETE /v1/cluster/nodes/{id}", "O"),
     ("POST /v1/cluster/acknowledge-loss", "O"),
+    ("POST /v1/cluster/archive/adopt", "O"),
     ("POST /v1/cluster/backups", "OB"),
     ("GET /v1/cluster/backups/object", "OB"),
     ("PUT /v1/cluster/backups/last", "OB"),

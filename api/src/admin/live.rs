@@ -4,6 +4,7 @@
 //! `x` and `y` run from 0 (west, south) to 9,999 (east, north) inside the box of the request. They
 //! are lower or higher for points outside the box.
 
+use super::archive::ArchiveStatus;
 use super::desk::LiveJobs;
 use crate::input::SearchQuery;
 use crate::schema::api_enum;
@@ -146,6 +147,10 @@ pub struct LiveNode {
     pub disk_free_pct: Option<u8>,
     /// The highest feature level that its build supports.
     pub level: Option<u16>,
+    /// Its uploads to the archive database. Missing if it neither has one nor needs one. Before
+    /// feature level 3, only the responding node has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveStatus>,
 }
 
 /// The replicas of a partition.
@@ -224,6 +229,8 @@ api_enum! {
         DiskSlow,
         /// Events cannot be delivered to a sink.
         SinkFailing,
+        /// Uploads to the archive database are paused or fall behind, or reads of it fail.
+        Archive,
         /// A replica is out of sync: it does not respond, or lacks what its leader had 5 s ago.
         ReplicaLate,
         /// The loss of one zone would leave a partition without a majority of in-sync voters.

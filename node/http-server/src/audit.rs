@@ -34,7 +34,7 @@ const SAME_READS_PER_HOUR: NonZeroU32 = NonZeroU32::new(6).expect("it is not zer
 /// The values that a record repeats from a change's request and from its response, besides amounts.
 /// A response shows the whole record, so its other values say nothing about what was changed.
 const REQUEST_DETAILS: &[&str] =
-    &["booking_id", "kind", "payment_method", "person", "reveal", "tier"];
+    &["accept_loss", "booking_id", "kind", "payment_method", "person", "reveal", "tier"];
 const RESPONSE_DETAILS: &[&str] = &["booking_id", "person"];
 /// Maximum number of field names in a record. No request type has that many, and a request with an
 /// unknown field is refused. So invented fields cannot hide those of a change.

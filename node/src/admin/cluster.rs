@@ -1,5 +1,6 @@
 //! The members of the cluster and what each of them owns, for operators.
 
+pub(crate) mod archive;
 pub(crate) mod disk_reserve;
 pub mod partitions;
 pub mod state;
@@ -7,6 +8,7 @@ pub mod stats;
 pub mod warnings;
 
 use api::{KeyKind, Lookup, Member, SplitCell};
+use archive::ArchiveMonitor;
 use domain::geo::cell_of;
 use forwarding::peer::discovery::Discovery;
 use forwarding::router::{NodeRouter, Owner};
@@ -37,6 +39,7 @@ pub struct ClusterInfo {
     /// The partitions and their replicas.
     pub ledger: Replicated,
     pub(crate) discovery: Arc<Discovery>,
+    pub(crate) archive_monitor: Arc<ArchiveMonitor>,
 }
 
 impl ClusterInfo {

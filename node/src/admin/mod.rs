@@ -34,6 +34,7 @@ pub(crate) fn routes() -> Routes {
         operations::activate,
         operations::remove_node,
         operations::acknowledge_loss,
+        operations::adopt_archive,
         operations::healthz,
         operations::readyz,
         operations::metrics,

@@ -2,15 +2,18 @@
 
 use crate::App;
 use crate::http::openapi;
-use api::{Addresses, Cluster, Lookup, Partitions, Readiness};
+use api::{Addresses, Cluster, Empty, Lookup, NewArchiveAdoption, Partitions, Readiness};
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use http_server::access;
-use http_server::extractors::{Id, QueryParams, RequestContext};
+use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use http_server::problem::Problem;
 use http_server::response::{Json, Reply, Sendable};
+use ledger::replicated::OffloadProblem;
+use proto::archive::Adoption;
 use proto::code::Refusal;
+use proto::machine::Level;
 use proto::{Code, NodeId};
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
@@ -223,6 +226,37 @@ access!(acknowledge_loss: OPERATOR, Platform, before_ready);
 pub(crate) async fn acknowledge_loss(State(app): State<App>) -> Reply {
     app.cluster_info.acknowledge_loss().await?;
     Ok(partitions_response(&app).await)
+}
+
+access!(adopt_archive: OPERATOR, Platform, before_ready);
+/// Makes this cluster the owner of its archive database, after a restore of either.
+///
+/// For operators. The previous owner can then only read the database. The leaders resume their
+/// uploads within about 30 s, which the event `nodes` of `GET /v1/live` shows. Use
+/// `hansom archive adopt`, which waits for that. The path does not exist on a node without an
+/// archive database.
+#[utoipa::path(
+    post,
+    path = "/v1/cluster/archive/adopt",
+    tag = "cluster",
+    request_body = NewArchiveAdoption,
+    responses((status = 200, description = "Adopted", body = Empty), openapi::AdoptArchive),
+)]
+pub(crate) async fn adopt_archive(
+    State(app): State<App>,
+    sent: JsonBody<NewArchiveAdoption>,
+) -> Reply {
+    // Below that level nothing is uploaded, so an adoption would only stop the previous owner.
+    app.cluster_info.require_level(Level::THIRD)?;
+    let terms = if sent.value.accept_loss { Adoption::AcceptLoss } else { Adoption::TakeOver };
+    match app.cluster_info.ledger.adopt_archive(terms).await {
+        Ok(()) => Ok(Json(Empty {}).into_response()),
+        Err(OffloadProblem::NotConfigured) => {
+            let detail = "this node has no archive database; add the table `archive` to its file";
+            Err(Refusal::new(Code::NoSuchPath, detail).into())
+        }
+        Err(problem) => Err(Refusal::new(Code::Retry, problem.to_string()).into()),
+    }
 }
 
 #[derive(Debug, Deserialize, IntoParams)]

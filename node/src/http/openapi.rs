@@ -109,6 +109,7 @@ endpoints! {
     Drain: NodeNotFound TooFewNodes;
     Activate: NodeNotFound;
     RemoveNode: NodeNotFound NodeInUse;
+    AdoptArchive: NoSuchPath;
     SetPolicy: PolicyChanged;
     PolicyAt: BadCoordinate NotServed;
     ReadDocument: DocumentNotFound;

@@ -36,6 +36,9 @@ pub(super) fn refresh(parts: &NodeParts) {
     set_journal_latency(metrics, "incidents", parts.emergencies.sos.disk_monitor().latency_ms());
     let set_aside = parts.data_dir.as_deref().map_or(0, |dir| set_aside::all(dir).count());
     metrics.storage.read(&parts.ledger, &parts.storage_keys, set_aside);
+    if let Some(stats) = parts.archive_monitor.sample() {
+        metrics.archive.set(&stats);
+    }
     parts.outbox.update_lag_metrics();
     metrics.process.read(&*parts.clock);
     set_disk_space(metrics, &parts.config.data_dir);

@@ -1,6 +1,7 @@
 //! The parts of a node that the steps of the start hand on.
 
 use crate::admin::cluster::ClusterInfo;
+use crate::admin::cluster::archive::ArchiveMonitor;
 use crate::admin::cluster::stats::node_stats;
 use crate::admin::live::LiveMap;
 use crate::config::{AdaptiveSplitting, Config, Limits};
@@ -105,6 +106,7 @@ pub(super) struct NodeParts {
     pub(super) notifications: Arc<NotificationQueue>,
     /// Sends events to other systems.
     pub(super) outbox: Arc<Outbox>,
+    pub(super) archive_monitor: Arc<ArchiveMonitor>,
     pub(super) roads: Option<Arc<Roads>>,
     /// The endpoints of the emergency service.
     pub(super) emergencies: SosApp,
@@ -185,7 +187,8 @@ impl NodeParts {
             figures: Arc::new({
                 let outbox = Arc::clone(&self.outbox);
                 let sos = Arc::clone(&self.emergencies.sos);
-                move || node_stats(&ledger, &discovery, &metrics, &config, &outbox, &sos)
+                let archive = Arc::clone(&self.archive_monitor);
+                move || node_stats(&ledger, &discovery, &metrics, &config, &outbox, &sos, &archive)
             }),
             seeded_bugs: self.config.seeded_bugs,
             panic_injector: self.panic_injector.clone(),
@@ -295,6 +298,7 @@ impl NodeParts {
             router: Arc::clone(&self.router),
             ledger: self.ledger.clone(),
             discovery: Arc::clone(&self.discovery),
+            archive_monitor: Arc::clone(&self.archive_monitor),
         }
     }
 }

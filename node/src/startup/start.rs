@@ -3,6 +3,7 @@
 use super::{Node, NodeDeps, PriorityThreads, Storage, join, last_members, set_aside};
 use crate::App;
 use crate::admin::cluster::ClusterInfo;
+use crate::admin::cluster::archive::ArchiveMonitor;
 use crate::admin::cluster::disk_reserve::DiskReserve;
 use crate::admin::console::Site;
 use crate::config::Config;
@@ -290,6 +291,7 @@ fn assemble(
     tasks.spawn(monitor.must_run("notifications", notifier.run(committed)));
     let eta = crate::matching::eta::estimator(roads.clone(), &clock, documents.current());
     let parts = Arc::new(NodeParts {
+        archive_monitor: Arc::new(ArchiveMonitor::new(ledger.clone(), Arc::clone(&clock))),
         config,
         clock,
         rng,
@@ -413,6 +415,7 @@ impl NodeParts {
             splits::apply_split_updates(ledger, members)
         });
         spawn_restarting(tasks, "documents", &self.documents, Documents::follow);
+        spawn_restarting(tasks, "archive monitor", &self.archive_monitor, ArchiveMonitor::run);
         spawn_restarting(tasks, "other regions", regions, RegionService::poll_regions);
         spawn_restarting(tasks, "copies for other regions", regions, RegionService::replicate);
         spawn_restarting(tasks, "transfers of bookings", regions, RegionService::transfer_bookings);

@@ -6,6 +6,7 @@
 //! those of the copies of trips on phones. Forwarding and the emergency service declare their own.
 
 pub mod apps;
+pub mod archive;
 pub mod phone_backup;
 pub mod process;
 pub mod regions;
@@ -14,6 +15,7 @@ pub mod storage;
 
 use actors::counters::{CounterRow, Counters};
 use apps::AppRequests;
+use archive::ArchiveMetrics;
 use emergency::metrics::SosMetrics;
 use forwarding::metrics::{ForwardingMetrics, LATENCY_BUCKETS_S, OutcomeLabels};
 use phone_backup::BackupMetrics;
@@ -128,6 +130,7 @@ pub struct Metrics {
     pub backup: BackupMetrics,
     /// History, damage, encryption and backups.
     pub storage: StorageMetrics,
+    pub archive: ArchiveMetrics,
     pub replication: ReplicationMetrics,
     /// The durations of the stages of dispatches.
     pub stage_seconds: Family<StageLabels, Histogram>,
@@ -274,6 +277,7 @@ impl Default for Metrics {
             sos,
             backup,
             storage: StorageMetrics::register(r),
+            archive: ArchiveMetrics::register(r),
             replication: ReplicationMetrics::register(r),
             trips_open_seconds: new(r, "trips_open_seconds", "Age of the oldest trip under way"),
             stage_seconds: add(

@@ -390,6 +390,7 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
         &nobody,
         json!({ "at_ms": 1_700_000_000_000_u64 }),
     );
+    add("POST", "/v1/cluster/archive/adopt".into(), &nobody, json!({ "accept_loss": true }));
     add("PUT", "/v1/sinks/bus/cursor".into(), &nobody, json!({ "at_ms": 1_700_000_000_000_u64 }));
     for path in [
         "/v1/nearby?lat=40.75&lng=-73.98&radius_m=2000&limit=20&vehicle_type=SUV&capabilities=child_seat&seats=2&free_only=true".to_owned(),

@@ -131,7 +131,8 @@ pub(super) async fn restore(
          4. People who were erased after {newest_name} are back. Erase them again.\n\
          5. Staff are signed out, because the backup may have devices that were removed since. Invite an operator with \
          `hansom invite NAME --keys FILE`. They invite the others under Settings.\n\
-         6. End the warning with `hansom node acknowledge-loss`.",
+         6. End the warning with `hansom node acknowledge-loss`.\n\
+         7. If you have an archive database, and this is no rehearsal, run `hansom archive adopt`.",
         manifest.cluster,
         dir.display()
     ))

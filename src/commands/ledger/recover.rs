@@ -32,7 +32,7 @@ Use it only if a majority of the disks of a partition is lost for good:
 const NEXT_STEPS: &str = "\
 This node is now the only voter of all partitions. Start it as before.
 The other old nodes now belong to another cluster. Once this node serves, empty their data
-directories, and start them.";
+directories, and start them. If you have an archive database, then run `hansom archive adopt`.";
 
 pub(super) fn run(args: &RecoveryArgs) -> Result<String, String> {
     let plan = plan(args).map_err(|error| format!("nothing was recovered: {error}"))?;

@@ -3,6 +3,7 @@
 use super::ClusterInfo;
 use ledger::replicated::{NodeStatus, ReplicaPlacement};
 use membership::links::BrokenLinks;
+use proto::machine::Level;
 use proto::record::admin::health::GroupHealth;
 use proto::record::admin::map::{NodeStats, ReplicaStats};
 use proto::{GroupId, NodeId};
@@ -22,6 +23,8 @@ pub struct ClusterState {
     pub broken_links: BrokenLinks,
     /// This node, if it reaches no majority. Then the rest of the state may be far from the truth.
     pub isolated_node: Option<NodeId>,
+    /// False before feature level 3, when the figures of other nodes leave out their archive.
+    pub are_archives_reported: bool,
 }
 
 impl ClusterState {
@@ -82,6 +85,10 @@ impl ClusterInfo {
         let view = self.membership.view();
         let shares = view.ring().shares();
         let known = self.ledger.watch_cluster_info().borrow().clone();
+        let are_archives_reported = known.cluster.level >= Level::THIRD;
+        if !are_archives_reported && let Some(own) = figures.get_mut(&view.me()) {
+            own.archive = self.archive_monitor.sample();
+        }
         let listed = known.cluster.nodes.keys().copied();
         let all: BTreeSet<NodeId> =
             listed.chain(view.members().iter().map(|member| member.id)).collect();
@@ -108,6 +115,7 @@ impl ClusterInfo {
             plan: known.cluster.placement.clone(),
             lossy_recoveries: known.cluster.lossy,
             voters_expected: known.cluster.voters_expected(),
+            are_archives_reported,
         }
     }
 }

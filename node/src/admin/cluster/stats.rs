@@ -1,5 +1,6 @@
 //! Node statistics that do not come from the actors.
 
+use super::archive::ArchiveMonitor;
 use super::disk_reserve::is_nearly_full;
 use crate::config::Config;
 use crate::events::Outbox;
@@ -25,9 +26,11 @@ pub(crate) fn node_stats(
     config: &Config,
     outbox: &Outbox,
     sos: &Sos,
+    archive: &ArchiveMonitor,
 ) -> NodeStats {
-    // Release 0.1.0 refuses a response with fields that it does not know.
-    let has_level_2 = ledger.watch_cluster_info().borrow().cluster.level >= Level::SECOND;
+    // Earlier releases refuse a response with fields that they do not know.
+    let level = ledger.watch_cluster_info().borrow().cluster.level;
+    let has_level_2 = level >= Level::SECOND;
     let slow_ms = config.timers.response_timeout_ms().into();
     let short = |long: u64| u32::try_from(long).unwrap_or(u32::MAX);
     let replica = |it: ReplicaProgress| ReplicaStats {
@@ -54,6 +57,7 @@ pub(crate) fn node_stats(
         incident_disk_fault: sos.disk_monitor().fault(slow_ms).filter(|_| has_level_2),
         is_disk_nearly_full: has_level_2.then(|| is_nearly_full(&config.data_dir)),
         ride_history_bytes: extents.get("ride").map(|rides| rides.bytes).filter(|_| has_level_2),
+        archive: archive.sample().filter(|_| level >= Level::THIRD),
         failing_sinks: outbox.failing_sinks().into_iter().collect(),
         lacks: config.missing_settings().map(str::to_owned).collect(),
         replicas: ledger.progress().into_iter().map(replica).collect(),

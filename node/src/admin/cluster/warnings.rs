@@ -1,5 +1,7 @@
 //! Derives warnings for operators from the state of the cluster.
 
+mod archive;
+
 use super::state::{ClusterState, NodeState};
 use api::{Warning, WarningKind};
 use ledger::replicated::NodeStatus;
@@ -50,6 +52,7 @@ pub fn warnings(state: &ClusterState) -> Vec<Warning> {
         }
     }
     warnings.extend(failing_sinks(state));
+    warnings.extend(archive::warnings(state));
     warnings.extend(possible_data_loss(state));
     warnings.extend(mixed_versions(state));
     warnings.extend(not_configured(state));
@@ -351,9 +354,16 @@ fn low_disk_space(id: NodeId, figures: &NodeStats) -> Option<Warning> {
 
 fn long_history(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     let used_pct = figures.ride_history_bytes? / (RIDE_HISTORY_BYTES_MAX / 100);
+    let advice = match figures.archive {
+        None => "Move old rides to an archive database, shorten the retention, or add nodes.",
+        Some(_) => {
+            "A segment leaves the node `local_days` after its upload to the archive database. If the \
+             history does not shrink by then, lower that setting, or add nodes."
+        }
+    };
     let text = format!(
         "{id} holds {used_pct} % of the history of rides that one node supports. Its memory, start \
-         time and repair time grow with it. Shorten the retention, or add nodes."
+         time and repair time grow with it. {advice}"
     );
     (used_pct >= RIDE_HISTORY_WARNING_PCT).then(|| node_warning(WarningKind::Disk, id, text))
 }

@@ -4,7 +4,7 @@ use crate::admin::cluster::state::{ClusterState, NodeState};
 use crate::admin::cluster::stats::TAKEOVERS_MAX;
 use crate::admin::cluster::warnings::warnings;
 use api::{LiveNode, LiveNodes, LivePartition, LiveReplica, Takeover};
-use proto::record::admin::map::ReplicaStats;
+use proto::record::admin::map::{ArchiveProblem, ArchiveStats, ReplicaStats};
 use proto::{GroupId, NodeId, WallMs};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -31,6 +31,23 @@ fn live_node(node: NodeId, state: &NodeState) -> LiveNode {
         requests: figures.map(|it| it.requests),
         disk_free_pct: figures.and_then(|it| it.disk_free_pct),
         level: figures.and(state.level),
+        archive: figures.and_then(|it| it.archive.as_ref()).map(archive_status),
+    }
+}
+
+fn archive_status(stats: &ArchiveStats) -> api::ArchiveStatus {
+    api::ArchiveStatus {
+        problem: stats.problem.as_ref().map(|(problem, _)| match problem {
+            ArchiveProblem::AwaitsUpgrade => api::ArchiveProblem::AwaitsUpgrade,
+            ArchiveProblem::Failed => api::ArchiveProblem::Failed,
+            ArchiveProblem::OtherOwner => api::ArchiveProblem::OtherOwner,
+            ArchiveProblem::RecordsMissing => api::ArchiveProblem::RecordsMissing,
+            ArchiveProblem::NotConfigured => api::ArchiveProblem::NotConfigured,
+        }),
+        unchecked_series: stats.unchecked_series,
+        pending_segments: stats.pending_segments,
+        pending_bytes: stats.pending_bytes,
+        oldest_pending_ms: stats.oldest_pending_ms,
     }
 }
 

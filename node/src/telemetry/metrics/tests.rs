@@ -45,6 +45,7 @@ fn filled() -> Metrics {
     metrics.replication.set_lag(proto::NodeId(2), std::time::Duration::ZERO);
     drop(metrics.journal_latency_seconds.get_or_create(&StoreLabels { store: "log" }));
     metrics.storage.set_history("ride", 0, None);
+    metrics.archive.set(&proto::record::admin::map::ArchiveStats::default());
     let sink = || "bus".to_owned();
     drop(metrics.sink_lag_seconds.get_or_create(&SinkLabel { sink: sink() }));
     let labels = SinkLabels { sink: sink(), outcome: "acknowledged" };

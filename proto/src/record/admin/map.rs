@@ -295,6 +295,39 @@ pub struct NodeStats {
     pub is_disk_nearly_full: Option<bool>,
     /// The size of the rides in its history, without their trails. `None` before feature level 2.
     pub ride_history_bytes: Option<u64>,
+    /// `None` if the node neither has an archive database nor needs one. Needs feature level 3.
+    pub archive: Option<ArchiveStats>,
+}
+
+/// A node's reads of the archive database, and the uploads of the partitions that it leads.
+/// Needs feature level 3.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchiveStats {
+    /// The gravest problem, and its text for operators.
+    pub problem: Option<(ArchiveProblem, String)>,
+    /// The series that the node has not compared with the database yet.
+    pub unchecked_series: u64,
+    pub pending_segments: u64,
+    pub pending_bytes: u64,
+    /// The age of the oldest segment that waits for its upload, in milliseconds.
+    pub oldest_pending_ms: Option<u64>,
+    /// True if the backlog has not shrunk for ten minutes, although there is no problem.
+    pub is_stuck: bool,
+    /// True if a read has failed in the last minute.
+    pub have_reads_failed: bool,
+    /// The reads since the start of the node, and those of them that have failed.
+    pub reads: u64,
+    pub failed_reads: u64,
+}
+
+/// Why uploads to the archive database are paused. Needs feature level 3.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ArchiveProblem {
+    AwaitsUpgrade,
+    Failed,
+    OtherOwner,
+    RecordsMissing,
+    NotConfigured,
 }
 
 /// What is wrong with a node's disk. `latency_ms` is how long a write takes to become durable, or
