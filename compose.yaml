@@ -14,6 +14,11 @@ x-links: &links
 
 x-node: &node
   <<: *container
+  # If the variable has a password, nodes use the service `postgres` as their archive database.
+  command: >-
+    node --config /etc/hansom/hansom.toml
+    ${HANSOM_ARCHIVE_PASSWORD:+--set archive.address=postgresql://postgres/hansom_archive?sslmode=disable
+    --set archive.credentials=hansom:${HANSOM_ARCHIVE_PASSWORD}}
   # A node repairs some damage by exiting.
   restart: unless-stopped
   ulimits: { nofile: 65536 }
@@ -43,6 +48,19 @@ services:
     ports: ["127.0.0.1:8003:8001"]
     volumes: ["config:/etc/hansom:ro", "data-c:/var/lib/hansom"]
 
+  # The optional archive database; see docs/guides/operators/archive.md. Nodes do not depend on it,
+  # because they serve rides while it is down.
+  postgres:
+    image: docker.io/library/postgres:15
+    profiles: [archive]
+    restart: unless-stopped
+    security_opt: ["no-new-privileges:true"]
+    environment:
+      POSTGRES_DB: hansom_archive
+      POSTGRES_USER: hansom
+      POSTGRES_PASSWORD: "${HANSOM_ARCHIVE_PASSWORD:-}"
+    volumes: ["archive:/var/lib/postgresql/data"]
+
   # The command line, as in `docker compose run --rm hansom ring`. The profile keeps `up` from
   # starting it.
   hansom:
@@ -53,6 +71,7 @@ services:
 
 # A name of one letter would be read as a drive of Windows.
 volumes:
+  archive:
   config:
   backups:
   data-a:

@@ -380,6 +380,72 @@ groups:
             Repair the sink before its oldest events are lost. `DELETE /v1/sinks/NAME` would lose all that it lacks, so
             use it only for a sink that nobody needs any more.
 
+  - name: hansom-archive
+    rules:
+      - alert: HansomArchiveRecordsMissing
+        expr: max by (job, region) (hansom_archive_problem{kind="records_missing"}) == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: The archive database lacks old rides that the nodes have evicted
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchiverecordsmissing
+          action: Check its address, or restore a newer backup of it. Keep all backups that you have.
+
+      - alert: HansomArchiveUploadsFail
+        expr: max by (job, region) (hansom_archive_problem{kind="failed"}) == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: Nodes cannot upload to the archive database
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchiveuploadsfail
+          action: Live rides go on. `hansom ring` has the reason.
+
+      - alert: HansomArchiveNotOwned
+        expr: max by (job, region) (hansom_archive_problem{kind="other_owner"}) == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: Another cluster owns the archive database, so this one uploads nothing
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivenotowned
+          action: Check its address. Unless this is a rehearsal, run `hansom archive adopt`.
+
+      - alert: HansomArchiveNotConfigured
+        expr: >
+          count by (job, region) (hansom_archive_problem{kind="not_configured"} == 0)
+          < count by (job, region) (hansom_ready_bool)
+          or max by (job, region) (hansom_archive_problem{kind="not_configured"}) == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: Some nodes do not have the address of the archive database
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivenotconfigured
+          action: Start all nodes with the same table `archive`.
+
+      # The first upload of a long history is old too, but it shrinks. The sum is that of the
+      # cluster, because a backlog moves with the leadership of its partition.
+      - alert: HansomArchiveBacklog
+        expr: >
+          max by (job, region) (hansom_archive_oldest_pending_seconds) > 900
+          and sum by (job, region) (hansom_archive_pending_bytes)
+          >= sum by (job, region) (hansom_archive_pending_bytes offset 15m)
+        for: 45m
+        labels: { severity: ticket }
+        annotations:
+          summary: The backlog for the archive database is old, and does not shrink
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivebacklog
+          action: If `hansom ring` names no problem, check the load of the database and the network to it.
+
+      - alert: HansomArchiveReadsFail
+        expr: >
+          sum by (job, region) (rate(hansom_archive_read_failures_total[15m]))
+          > 0.05 * sum by (job, region) (rate(hansom_archive_reads_total[15m]))
+        for: 20m
+        labels: { severity: ticket }
+        annotations:
+          summary: Requests for old rides fail, because the archive database cannot be read
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivereadsfail
+          action: Live rides go on. The log of a node has the reason.
+
   - name: hansom-regions
     rules:
       - alert: HansomRegionDown
@@ -553,7 +619,7 @@ groups:
         annotations:
           summary: The history on {{ $labels.instance }} is near the size that one node supports
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomhistorylong
-          action: Keep less history with the document `retention`, or add nodes.
+          action: Move old rides to an archive database or lower its `local_days`, keep less history, or add nodes.
 
       - alert: HansomDiskNearlyFull
         expr: hansom_disk_free_bytes < 0.05 * hansom_disk_size_bytes

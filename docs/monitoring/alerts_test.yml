@@ -284,7 +284,111 @@ tests:
             exp_annotations:
               summary: The history on a is near the size that one node supports
               runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomhistorylong
-              action: Keep less history with the document `retention`, or add nodes.
+              action: Move old rides to an archive database or lower its `local_days`, keep less history, or add nodes.
+
+  - name: each lasting problem of the archive database has its alert, and a restart of it has none
+    interval: 1m
+    input_series:
+      - { series: 'hansom_archive_problem{job="hansom",region="lost",instance="a",kind="records_missing"}', values: 1x20 }
+      - { series: 'hansom_archive_problem{job="hansom",region="down",instance="a",kind="failed"}', values: 1x20 }
+      - { series: 'hansom_archive_problem{job="hansom",region="down",instance="b",kind="failed"}', values: 0x20 }
+      - { series: 'hansom_archive_problem{job="hansom",region="restarted",instance="a",kind="failed"}', values: 0x12 1x5 0x3 }
+      - { series: 'hansom_archive_problem{job="hansom",region="restored",instance="a",kind="other_owner"}', values: 1x20 }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: HansomArchiveRecordsMissing
+        exp_alerts:
+          - exp_labels: { job: hansom, region: lost, severity: page }
+            exp_annotations:
+              summary: The archive database lacks old rides that the nodes have evicted
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchiverecordsmissing
+              action: Check its address, or restore a newer backup of it. Keep all backups that you have.
+      - eval_time: 16m
+        alertname: HansomArchiveUploadsFail
+        exp_alerts:
+          - exp_labels: { job: hansom, region: down, severity: ticket }
+            exp_annotations:
+              summary: Nodes cannot upload to the archive database
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchiveuploadsfail
+              action: Live rides go on. `hansom ring` has the reason.
+      - eval_time: 16m
+        alertname: HansomArchiveNotOwned
+        exp_alerts:
+          - exp_labels: { job: hansom, region: restored, severity: ticket }
+            exp_annotations:
+              summary: Another cluster owns the archive database, so this one uploads nothing
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivenotowned
+              action: Check its address. Unless this is a rehearsal, run `hansom archive adopt`.
+
+  - name: a cluster has an archive database on all nodes, or on none
+    interval: 1m
+    input_series:
+      - { series: 'hansom_ready_bool{job="hansom",region="none",instance="a"}', values: 1x20 }
+      - { series: 'hansom_ready_bool{job="hansom",region="all",instance="a"}', values: 1x20 }
+      - { series: 'hansom_archive_problem{job="hansom",region="all",instance="a",kind="not_configured"}', values: 0x20 }
+      - { series: 'hansom_ready_bool{job="hansom",region="some",instance="a"}', values: 1x20 }
+      - { series: 'hansom_ready_bool{job="hansom",region="some",instance="b"}', values: 1x20 }
+      - { series: 'hansom_archive_problem{job="hansom",region="some",instance="a",kind="not_configured"}', values: 0x20 }
+      - { series: 'hansom_ready_bool{job="hansom",region="removed",instance="a"}', values: 1x20 }
+      - { series: 'hansom_archive_problem{job="hansom",region="removed",instance="a",kind="not_configured"}', values: 1x20 }
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: HansomArchiveNotConfigured
+        exp_alerts:
+          - exp_labels: { job: hansom, region: some, severity: ticket }
+            exp_annotations:
+              summary: Some nodes do not have the address of the archive database
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivenotconfigured
+              action: Start all nodes with the same table `archive`.
+          - exp_labels: { job: hansom, region: removed, severity: ticket }
+            exp_annotations:
+              summary: Some nodes do not have the address of the archive database
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivenotconfigured
+              action: Start all nodes with the same table `archive`.
+
+  - name: the first upload of 400 days is progress, and a backlog that grows is not
+    interval: 1m
+    input_series:
+      - { series: 'hansom_archive_oldest_pending_seconds{job="hansom",region="first",instance="a"}', values: 0x19 34560000-60000x100 }
+      - { series: 'hansom_archive_pending_bytes{job="hansom",region="first",instance="a"}', values: 0x19 1000+1000x9 10000-50x90 }
+      - { series: 'hansom_archive_oldest_pending_seconds{job="hansom",region="slow",instance="a"}', values: 1000+30x120 }
+      - { series: 'hansom_archive_pending_bytes{job="hansom",region="slow",instance="a"}', values: 1000+10x120 }
+      - { series: 'hansom_archive_oldest_pending_seconds{job="hansom",region="busy",instance="a"}', values: 1x120 }
+      - { series: 'hansom_archive_pending_bytes{job="hansom",region="busy",instance="a"}', values: 1000x120 }
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: HansomArchiveBacklog
+        exp_alerts:
+          - exp_labels: { job: hansom, region: slow, severity: ticket }
+            exp_annotations:
+              summary: The backlog for the archive database is old, and does not shrink
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivebacklog
+              action: If `hansom ring` names no problem, check the load of the database and the network to it.
+      - eval_time: 110m
+        alertname: HansomArchiveBacklog
+        exp_alerts:
+          - exp_labels: { job: hansom, region: slow, severity: ticket }
+            exp_annotations:
+              summary: The backlog for the archive database is old, and does not shrink
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivebacklog
+              action: If `hansom ring` names no problem, check the load of the database and the network to it.
+
+  - name: reads of the archive database are reported if they keep failing
+    interval: 1m
+    input_series:
+      - { series: 'hansom_archive_reads_total{job="hansom",region="down",instance="a"}', values: 0+10x40 }
+      - { series: 'hansom_archive_read_failures_total{job="hansom",region="down",instance="a"}', values: 0+10x40 }
+      - { series: 'hansom_archive_reads_total{job="hansom",region="restarted",instance="a"}', values: 0+10x40 }
+      - { series: 'hansom_archive_read_failures_total{job="hansom",region="restarted",instance="a"}', values: 0x10 20x30 }
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: HansomArchiveReadsFail
+        exp_alerts:
+          - exp_labels: { job: hansom, region: down, severity: ticket }
+            exp_annotations:
+              summary: Requests for old rides fail, because the archive database cannot be read
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomarchivereadsfail
+              action: Live rides go on. The log of a node has the reason.
 
   - name: an alert names what the operator does next
     interval: 15s
