@@ -122,6 +122,9 @@ pub trait Fencing: Send + Sync + 'static {
 /// Returns when the cluster was last restored from a backup, or recovered with losses.
 pub type RecoveredAt = Arc<dyn Fn() -> Option<WallMs> + Send + Sync>;
 
+/// Returns when an operator last accepted that the archive database has lost records.
+pub type ArchiveLostAt = Arc<dyn Fn() -> Option<WallMs> + Send + Sync>;
+
 /// Returns the feature level of the cluster, as this node knows it.
 pub type ClusterLevel = Arc<dyn Fn() -> proto::machine::Level + Send + Sync>;
 

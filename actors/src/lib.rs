@@ -43,6 +43,7 @@ mod dispatch;
 mod driver;
 mod env;
 pub mod eta;
+mod history;
 mod infra;
 mod load_shedding;
 pub mod locate;

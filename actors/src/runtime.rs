@@ -2,8 +2,8 @@
 
 use crate::counters::Counters;
 use crate::deps::{
-    Alarms, CityPredicate, ClusterLevel, Explanations, Fencing, Notifications, RecoveredAt,
-    Sockets, Vault,
+    Alarms, ArchiveLostAt, CityPredicate, ClusterLevel, Explanations, Fencing, Notifications,
+    RecoveredAt, Sockets, Vault,
 };
 use crate::dispatch::Dispatcher;
 use crate::dispatch::candidates::Matcher;
@@ -99,6 +99,7 @@ pub struct RuntimeDeps {
     pub may_have_left: CityPredicate,
     /// Returns when the cluster was last restored from a backup, or recovered with losses.
     pub recovered_at: RecoveredAt,
+    pub archive_lost_at: ArchiveLostAt,
     pub level: ClusterLevel,
     /// Returns true if this region serves a city.
     pub serves: CityPredicate,
@@ -236,6 +237,7 @@ fn build_infra(deps: &RuntimeDeps) -> Infra {
         off: deps.off.clone(),
         level: deps.level.clone(),
         recovered_at: deps.recovered_at.clone(),
+        archive_lost_at: deps.archive_lost_at.clone(),
         stages: deps.stages.clone(),
         seeded_bugs: deps.seeded_bugs,
         counters: Counters::default(),

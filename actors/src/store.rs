@@ -1,5 +1,9 @@
 //! The actors' typed interface to the ledger, our replicated store. It encodes commands, decodes
 //! records, and converts all errors to [`Refusal`].
+//!
+//! Old records may be in the archive database. Only async reads look there, and they fail with
+//! `RETRY` while it is unavailable. Sync reads never wait for it, and are for live work. The
+//! module `history` has the reads of lists, and of many records at once.
 
 use crate::deps::{Fencing, Notifications};
 use crate::env::Env;
@@ -11,7 +15,7 @@ use domain::notifications;
 use domain::payments::accounts;
 use domain::rides::booking::reassign;
 use domain::seeded_bugs::SeededBug;
-use ledger::{Ledger, Partitions, Reach, Refused, Selected};
+use ledger::{Ledger, Partitions, Refused, Selected};
 use proto::code::{Code, Refusal};
 use proto::machine::Level;
 use proto::record::admin::desk::JobPage;
@@ -20,29 +24,17 @@ use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, St
 use proto::record::logins::{Logins, Person};
 use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use proto::record::notifications::{Contacts, RecipientDetails};
-use proto::record::payments::{Accounts, PastAdjustment};
+use proto::record::payments::Accounts;
 use proto::record::people::party::{Party, Profile};
-use proto::record::pricing::surge::SurgeTable;
 use proto::record::rides::trail::TrailPiece;
-use proto::record::rides::trip::PastTrip;
-use proto::record::wallet::WalletEntry;
-use proto::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
-use proto::rpc::{
-    DriverAdjustments, DriverTrips, GetSurgeTables, ListJobs, RiderBookings, WalletEntries,
-};
+use proto::record::{Booking, Driver, Key, Payment, Queue, Rider, Trip};
+use proto::rpc::ListJobs;
 use proto::{
     BookingId, DriverId, GroupId, PaymentId, RiderId, Scope, Slot, TripId, WallMs, ZoneId, codec,
 };
 use serde::de::DeserializeOwned;
 use std::any::Any;
 use std::sync::Arc;
-
-/// Maximum number of entries in one page, for any request. A full page of bookings with 64 offers
-/// each still fits into one RPC frame.
-const PAGE_SIZE_MAX: usize = 50;
-/// Maximum number of surge tables (a city's supply and demand in one minute) in one response.
-/// Together they take at most 720 KB.
-const SURGE_TABLES_MAX: u16 = 8;
 
 /// A type that the ledger stores under a [`Key`].
 pub(crate) trait Record: DeserializeOwned + Clone + Any {}
@@ -66,10 +58,6 @@ pub fn refusal(refused: Refused) -> Refusal {
 
 pub(crate) fn malformed(error: impl std::fmt::Display) -> Refusal {
     Refusal::new(Code::Retry, format!("unexpected response from the ledger: {error}"))
-}
-
-fn decode_values<T: DeserializeOwned>(page: &[ledger::Pair]) -> Result<Vec<T>, Refusal> {
-    page.iter().map(|(_, value)| codec::decode(value).map_err(malformed)).collect()
 }
 
 /// Decodes an archived batch of a trip's GPS points.
@@ -97,7 +85,8 @@ fn downcast(machine: &dyn Any) -> &Machine {
     machine.downcast_ref().expect("each partition has this state machine")
 }
 
-/// Reads a live or archived record from the local replica. The result may be stale.
+/// Reads a live or archived record from the local replica. The result may be stale. Fails with
+/// `RETRY` if the record may be in the archive database.
 pub(crate) fn read_applied<T: Record>(
     partitions: &Partitions,
     key: Key,
@@ -164,8 +153,8 @@ fn remove_rounding(command: &mut Command) {
     }
 }
 
-/// Typed reads and proposals. Async reads are linearizable; [`Self::read_local`] reads the local
-/// replica.
+/// Typed reads and proposals. Reads that are named after a record are linearizable, and those whose
+/// names begin with `read_` trust the local replica.
 #[derive(Clone)]
 pub(crate) struct Store {
     pub(crate) env: Arc<Env>,
@@ -209,7 +198,7 @@ impl Store {
             // that the lookup covers everything up to it.
             let (mut searched_until, _) =
                 partitions.ledger().applied_until(group).map_err(refusal)?;
-            let party = self.idempotency_owner(proposal.command.subject())?;
+            let party = self.idempotency_owner(proposal.command.subject()).await?;
             let stored = party.map(|party| stored_response(partitions, party, idempotency.key));
             let now = self.env.clock.trusted();
             match stored.transpose()?.flatten() {
@@ -246,15 +235,17 @@ impl Store {
 
     /// Returns the rider or driver under whom the idempotency keys for a record are stored. `None`
     /// if there is no such record.
+    ///
+    /// An evicted payment must be fetched. Otherwise its payer's archived responses would not be
+    /// searched, and a repeated refund would be paid twice.
     #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
-    fn idempotency_owner(&self, subject: Key) -> Result<Option<Party>, Refusal> {
-        let partitions = &self.partitions;
+    async fn idempotency_owner(&self, subject: Key) -> Result<Option<Party>, Refusal> {
         let rider = match subject {
             Key::Driver(id) => return Ok(Some(Party::Driver(id))),
             Key::Rider(id) => Some(id),
-            Key::Booking(_) => read_applied(partitions, subject)?.map(|it: Booking| it.rider),
-            Key::Trip(_) => read_applied(partitions, subject)?.map(|it: Trip| it.rider),
-            Key::Payment(_) => read_applied(partitions, subject)?.map(|it: Payment| it.payer),
+            Key::Booking(_) => self.read_one(subject).await?.map(|it: Booking| it.rider),
+            Key::Trip(_) => self.read_one(subject).await?.map(|it: Trip| it.rider),
+            Key::Payment(_) => self.read_one(subject).await?.map(|it: Payment| it.payer),
             _ => None,
         };
         Ok(rider.map(Party::Rider))
@@ -283,7 +274,7 @@ impl Store {
         }
         let mut trips = Vec::new();
         for trip in reassign::trips(&booking) {
-            trips.push(self.read_local_or_refuse(Key::Trip(trip), Code::TripNotFound)?);
+            trips.push(self.read_or_refuse(Key::Trip(trip), Code::TripNotFound).await?);
         }
         Ok(Machine::respond_from_history(at, booking, trips, command))
     }
@@ -331,82 +322,6 @@ impl Store {
             .map_err(malformed)
     }
 
-    /// Returns a rider's bookings, newest first.
-    pub(crate) async fn bookings_of(
-        &self,
-        request: RiderBookings,
-    ) -> Result<Vec<Booking>, Refusal> {
-        let RiderBookings { rider, before, max } = request;
-        let before = before.map(|before| Key::RiderBooking(rider, before).to_bytes());
-        let page = self.archived(rider.slot(), Key::of_rider(rider), before, max).await?;
-        self.read_local_or_refuse::<Rider>(Key::Rider(rider), Code::RiderNotFound)?;
-        let bookings = page.into_iter().map(|(key, _)| match Key::from_bytes(&key) {
-            Ok(Key::RiderBooking(_, id)) => {
-                self.read_local_or_refuse(Key::Booking(id), Code::BookingNotFound)
-            }
-            Ok(_) | Err(_) => Err(malformed("not an entry of a rider's list")),
-        });
-        bookings.collect()
-    }
-
-    /// Returns the trips that a driver has ended, newest first.
-    pub(crate) async fn trips_of(&self, request: DriverTrips) -> Result<Vec<PastTrip>, Refusal> {
-        let DriverTrips { driver, before, max } = request;
-        let before = before.map(|(at, trip)| Key::DriverTrip(driver, at, trip).to_bytes());
-        let page = self.archived(driver.slot(), Key::of_driver(driver), before, max).await?;
-        self.read_local_or_refuse::<Driver>(Key::Driver(driver), Code::DriverNotFound)?;
-        decode_values(&page)
-    }
-
-    /// Returns the adjustments of a driver's balance, newest first.
-    pub(crate) async fn adjustments_of(
-        &self,
-        request: DriverAdjustments,
-    ) -> Result<Vec<PastAdjustment>, Refusal> {
-        let DriverAdjustments { driver, before, max } = request;
-        let before = before.map(|at| Key::Adjustment(driver, at, 0).to_bytes());
-        let page =
-            self.archived(driver.slot(), Key::adjustments_prefix(driver), before, max).await?;
-        self.read_local_or_refuse::<Driver>(Key::Driver(driver), Code::DriverNotFound)?;
-        decode_values(&page)
-    }
-
-    /// Returns the statement of a rider's wallet, newest first.
-    pub(crate) async fn wallet_entries(
-        &self,
-        request: WalletEntries,
-    ) -> Result<Vec<WalletEntry>, Refusal> {
-        let WalletEntries { rider, before, max } = request;
-        let before = before.map(|at| Key::WalletEntry(rider, at, 0).to_bytes());
-        decode_values(&self.archived(rider.slot(), Key::wallet_prefix(rider), before, max).await?)
-    }
-
-    /// Returns a city's surge tables (its supply and demand in each minute), newest first.
-    pub(crate) async fn surge_tables(
-        &self,
-        request: GetSurgeTables,
-    ) -> Result<Vec<SurgeTable>, Refusal> {
-        let GetSurgeTables { city, before, max } = request;
-        let before = before.map(|minute| Key::SurgeTable(city, minute).to_bytes());
-        let page =
-            self.archived(city.slot(), Key::of_city(city), before, max.min(SURGE_TABLES_MAX));
-        decode_values(&page.await?)
-    }
-
-    pub(crate) async fn archived(
-        &self,
-        slot: Slot,
-        prefix: Vec<u8>,
-        before: Option<Vec<u8>>,
-        max: u16,
-    ) -> Result<Vec<ledger::Pair>, Refusal> {
-        let partitions = &self.partitions;
-        let max = usize::from(max).min(PAGE_SIZE_MAX);
-        let page =
-            partitions.ledger().page(partitions.group(slot), prefix, before, max, Reach::ALL);
-        page.await.map_err(refusal)
-    }
-
     /// Proposes a command for a payment. If the payment has been completed and archived meanwhile,
     /// returns it unchanged.
     pub(crate) async fn propose_payment(
@@ -442,21 +357,13 @@ impl Store {
         self.find(key).await?.ok_or_else(|| missing.into())
     }
 
-    /// Reads a record from the local replica, without a quorum. The record may be stale, but it
-    /// reflects every event that the caller has already read on this node.
+    /// Reads a live or recent record from the local replica, without a quorum. The record may be
+    /// stale, but it reflects every event that the caller has already read on this node.
+    ///
+    /// `None` does not prove that a record is absent, because an old one may be in the archive
+    /// database. For an id that a client has sent, use [`Self::read_or_refuse`].
     pub(crate) fn read_local<T: Record>(&self, key: Key) -> Option<T> {
         read_applied(&self.partitions, key).ok()?
-    }
-
-    /// Like [`Self::read_local`], but fails with `missing` if there is no such record. Call it
-    /// right after a linearizable read of the same partition, which ensures that the local replica
-    /// is up to date.
-    pub(crate) fn read_local_or_refuse<T: Record>(
-        &self,
-        key: Key,
-        missing: Code,
-    ) -> Result<T, Refusal> {
-        read_applied(&self.partitions, key)?.ok_or_else(|| missing.into())
     }
 
     /// Like [`Self::read_local`], but returns `None` unless this node leads the record's partition.
@@ -490,11 +397,6 @@ impl Store {
 
     pub(crate) async fn payment(&self, id: PaymentId) -> Result<Payment, Refusal> {
         self.read(Key::Payment(id), Code::PaymentNotFound).await
-    }
-
-    /// Returns the refunds of a payment, if there are any.
-    pub(crate) async fn refunds(&self, payment: PaymentId) -> Result<Option<Refunds>, Refusal> {
-        self.find(Key::Refunds(payment)).await
     }
 
     /// Returns the contact details of a rider or driver. `is_connected` is always false, because

@@ -347,7 +347,7 @@ impl Processor {
             PaymentState::Processing => self.collect(state, payment).await,
             PaymentState::Failed(_) => Ok(self.look_up_failed(payment).await?),
             PaymentState::Paid => {
-                let Some(refunds) = self.store.refunds(self.id).await? else {
+                let Some(refunds) = self.store.refunds(&payment).await? else {
                     return Ok(Progress::done(payment));
                 };
                 let (_, next_poll) = self.continue_refund(state, &payment, refunds).await?;

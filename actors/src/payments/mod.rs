@@ -19,11 +19,10 @@ use crate::IN_FLIGHT_MAX;
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::outbox::Outbox;
-use crate::store::{Store, read_applied};
+use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender};
 use collect::Progress;
 use domain::payments::provider::Provider;
-use futures_util::future::join_all;
 use ledger::Partitions;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
@@ -228,7 +227,7 @@ impl Processor {
         match payment.state {
             PaymentState::Processing => self.collect(state, payment).await.ok()?.next_poll,
             PaymentState::Paid => {
-                let refunds = self.store.refunds(self.id).await.ok()??;
+                let refunds = self.store.refunds(&payment).await.ok()??;
                 self.continue_refund(state, &payment, refunds).await.ok()?.1
             }
             PaymentState::Failed(_) | PaymentState::Waiting(_) => {
@@ -272,7 +271,7 @@ async fn with_refunds(
     challenge: Option<Challenge>,
 ) -> Result<PaymentReply, Refusal> {
     let refunds = match payment.state {
-        PaymentState::Paid => store.refunds(payment.id).await?,
+        PaymentState::Paid => store.refunds(&payment).await?,
         PaymentState::Processing
         | PaymentState::Failed(_)
         | PaymentState::WrittenOff
@@ -397,28 +396,23 @@ impl Payments {
         response.map_err(Refusal::after_effect)
     }
 
-    /// Returns some payments of a rider, without those that do not exist.
+    /// Returns some payments of a partition, without those that do not exist.
     pub(crate) async fn list(&self, request: GetPayments) -> Result<Vec<PaymentReply>, Refusal> {
         if request.payments.len() > PAGE_SIZE_MAX {
             return Err(Code::TooLarge.into());
         }
-        let read = request.payments.into_iter().map(|id| async move {
-            match self.store.payment(id).await {
-                Ok(payment) => {
-                    // The barrier of the payment covers its refunds.
-                    let refunds = if payment.state == PaymentState::Paid {
-                        read_applied(&self.store.partitions, Key::Refunds(id))?
-                    } else {
-                        None
-                    };
-                    Ok(Some(PaymentReply { payment, refunds, challenge: None }))
-                }
-                Err(refusal) if refusal.code == Code::PaymentNotFound => Ok(None),
-                Err(refusal) => Err(refusal),
-            }
-        });
-        let found: Result<Vec<_>, Refusal> = join_all(read).await.into_iter().collect();
-        Ok(found?.into_iter().flatten().collect())
+        let keys: Vec<Key> = request.payments.into_iter().map(Key::Payment).collect();
+        self.store.barrier(request.slot).await?;
+        let records = self.store.read_many(request.slot, keys.clone()).await?;
+        let mut payments = Vec::new();
+        for key in keys {
+            payments.extend(records.get::<Payment>(key)?);
+        }
+        let refunds = self.store.read_refunds(request.slot, &payments).await?;
+        let found = payments.into_iter().zip(refunds);
+        Ok(found
+            .map(|(payment, refunds)| PaymentReply { payment, refunds, challenge: None })
+            .collect())
     }
 
     /// Returns what a rider pays for some of their trips, without those that have no bill.
@@ -426,16 +420,21 @@ impl Payments {
         if request.trips.len() > PAGE_SIZE_MAX {
             return Err(Code::TooLarge.into());
         }
-        let read = request.trips.into_iter().map(|id| self.store.trip(id));
-        let trips: Result<Vec<Trip>, Refusal> = join_all(read).await.into_iter().collect();
-        let billed = |trip: Trip| trip.bill.map(|bill| (trip.id, bill.total_minor()));
-        // The office may have reduced a bill. The barrier of the trip covers its payment.
-        let settled = |(trip, billed_minor)| {
-            let key = Key::Payment(PaymentId::of(trip));
-            let payment = read_applied::<Payment>(&self.store.partitions, key)?;
-            Ok((trip, payment.map_or(billed_minor, |payment| payment.total_minor)))
-        };
-        trips?.into_iter().filter_map(billed).map(settled).collect()
+        let mut keys = Vec::new();
+        for &id in &request.trips {
+            keys.extend([Key::Trip(id), Key::Payment(PaymentId::of(id))]);
+        }
+        self.store.barrier(request.slot).await?;
+        let records = self.store.read_many(request.slot, keys).await?;
+        let mut bills = Vec::new();
+        for id in request.trips {
+            let trip: Trip = records.get(Key::Trip(id))?.ok_or(Code::TripNotFound)?;
+            let Some(bill) = trip.bill else { continue };
+            // The office may have reduced the bill.
+            let payment = records.get::<Payment>(Key::Payment(PaymentId::of(id)))?;
+            bills.push((id, payment.map_or(bill.total_minor(), |payment| payment.total_minor)));
+        }
+        Ok(bills)
     }
 }
 

@@ -4,13 +4,15 @@
 use super::collect::{StepError, intent_of};
 use super::{NextPoll, Processor, RESPONSE_TIMEOUT, RetryState};
 use crate::supervisor::ReplySender;
-use domain::payments::payment::{no_refunds, reconcile_refunds, settle_refund};
+use domain::payments::payment::{
+    may_have_archived_refunds, no_refunds, reconcile_refunds, settle_refund,
+};
 use domain::payments::provider::{NewRefund, ProviderError};
 use domain::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::payments::{PaymentState, RefundState};
-use proto::record::{Payment, Refunds};
+use proto::record::{Key, Payment, Refunds};
 use std::pin::pin;
 use tokio::time::timeout;
 use tracing::{debug, error, warn};
@@ -55,7 +57,7 @@ impl Processor {
         let payment = self.store.payment(self.id).await?;
         let command = Command::StartRefund { payment: Box::new(payment.clone()), minor };
         let started = self.store.propose::<Refunds>(idempotency, command).await?;
-        let last = self.store.refunds(self.id).await?.unwrap_or(started);
+        let last = self.store.refunds(&payment).await?.unwrap_or(started);
         let own = if last.number == started.number {
             last
         } else if payment.card.is_none() {
@@ -90,22 +92,38 @@ impl Processor {
     pub(super) async fn audit(&self, payment: &Payment) -> Result<(), Refusal> {
         let intent = intent_of(payment).filter(|_| payment.state == PaymentState::Paid);
         let Some(intent) = intent else { return Ok(()) };
-        let known = self.store.refunds(self.id).await?.unwrap_or_else(|| no_refunds(payment));
+        let known = self.store.refunds(payment).await?.unwrap_or_else(|| no_refunds(payment));
         let returned = match self.call(|provider| provider.returned(intent)).await {
             Ok(returned) => returned,
             // The account is closed, so nothing changes there any more.
             Err(ProviderError::Refused(_)) => return Ok(()),
             Err(error) => return Err(StepError::Provider(error).into()),
         };
-        if reconcile_refunds(known, &known, returned) != known {
-            warn!(
-                payment = %self.id, provider_totals = ?returned,
-                "correcting refunds and disputes to match the provider"
-            );
-            let command = Command::CorrectRefunds { known, returned };
-            self.store.propose::<Refunds>(None, command).await?;
+        if reconcile_refunds(known, &known, returned) == known {
+            return Ok(());
         }
-        Ok(())
+        if self.may_have_lost_refunds(payment) {
+            error!(
+                payment = %self.id, provider_totals = ?returned,
+                "refunds and disputes differ from the provider, but their record may have been \
+                 lost with the archive database; the accounts are not corrected"
+            );
+            return Ok(());
+        }
+        warn!(
+            payment = %self.id, provider_totals = ?returned,
+            "correcting refunds and disputes to match the provider"
+        );
+        let command = Command::CorrectRefunds { known, returned };
+        self.store.propose::<Refunds>(None, command).await.map(drop)
+    }
+
+    /// Returns true if the newest record of a payment's refunds may be among those whose loss an
+    /// operator has accepted. The accounts still have its sums, so a correction would count them
+    /// twice.
+    fn may_have_lost_refunds(&self, payment: &Payment) -> bool {
+        (self.env.archive_lost_at)().is_some_and(|at| may_have_archived_refunds(payment, at))
+            && self.store.read_local::<Refunds>(Key::Refunds(self.id)).is_none()
     }
 
     /// Continues a refund under way, as far as that is possible now.

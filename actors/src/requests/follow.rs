@@ -5,6 +5,7 @@
 //! continue on another node. No follower is registered here, because each query contains its log
 //! position. A query costs a check for new log entries. Records are read only if they have changed.
 
+mod old_rides;
 mod page;
 mod tail;
 
@@ -13,6 +14,7 @@ use crate::infra::Infra;
 use crate::store::Store;
 use futures_util::future::join_all;
 use ledger::Cursor;
+use old_rides::OldRides;
 use page::{FollowedEvents, PageCache, cursor, mark};
 use proto::code::{Code, Refusal};
 use proto::machine::RecentChanges;
@@ -53,13 +55,19 @@ fn wants_records(query: &Following, response: &Followed, changes: &RecentChanges
 /// Serves the streams that follow bookings and drivers.
 pub(crate) struct Followers {
     tails: Tails,
+    old_rides: OldRides,
     store: Arc<Store>,
     tracker: Arc<DriverTracker>,
 }
 
 impl Followers {
     pub(crate) fn new(infra: &Infra, tracker: &Arc<DriverTracker>) -> Self {
-        Self { tails: Tails::default(), store: infra.store.clone(), tracker: tracker.clone() }
+        Self {
+            tails: Tails::default(),
+            old_rides: OldRides::default(),
+            store: infra.store.clone(),
+            tracker: tracker.clone(),
+        }
     }
 
     /// Returns the changes of each partition after a log position.
@@ -90,8 +98,8 @@ impl Followers {
         if follows.len() > QUERIES_PER_REQUEST_MAX {
             return Err(Code::TooLarge.into());
         }
-        // If the response must cover everything acknowledged, a record is read before the log.
-        // After that read, this replica has applied all of it.
+        // If the response must cover everything acknowledged, a barrier comes before the log is
+        // read. After it, this replica has applied all of it.
         let to_confirm = follows.iter().filter(|query| query.confirm);
         let mut confirmed =
             join_all(to_confirm.map(|it| self.is_confirmed(it.of))).await.into_iter();
@@ -138,7 +146,8 @@ impl Followers {
     /// Adds the records to a response. Returns `None` if it must not be sent.
     async fn attach_records(&self, query: &Following, response: &mut Followed) -> Option<()> {
         // The events were read here, so the records are at least as new.
-        let now = self.applied_records(query.of)?;
+        let now =
+            self.applied_records(query.of).or_else(|| self.old_rides.get(&self.store, query.of))?;
         // The records must match the response's log position. Otherwise the next response
         // would repeat events that they already contain.
         if response.afresh && self.has_later_events(&now, response.upto).await? {
@@ -242,17 +251,6 @@ impl Followers {
 
     /// Returns true if a quorum confirms this leader in time.
     async fn is_confirmed(&self, of: FollowTarget) -> bool {
-        matches!(timeout(READ_TIMEOUT, self.read_with_quorum(of)).await, Ok(Ok(())))
-    }
-
-    /// Reads the record of a followed booking or driver, confirmed by a quorum. A booking's trips
-    /// are in the same partition, so that confirms them too.
-    async fn read_with_quorum(&self, of: FollowTarget) -> Result<(), Refusal> {
-        match of {
-            FollowTarget::Booking { booking, .. } | FollowTarget::Former { booking, .. } => {
-                self.store.booking(booking).await.map(drop)
-            }
-            FollowTarget::Driver(driver) => self.store.driver(driver).await.map(drop),
-        }
+        matches!(timeout(READ_TIMEOUT, self.store.barrier(of.slot())).await, Ok(Ok(())))
     }
 }

@@ -14,6 +14,7 @@ use crate::dispatch::Dispatcher;
 use crate::driver::Drivers;
 use crate::driver::tracker::DriverTracker;
 use crate::env::Env;
+use crate::history::reach_of;
 use crate::load_shedding::LoadShedder;
 use crate::outbox::Outbox;
 use crate::payments::Payments;
@@ -29,6 +30,7 @@ use domain::matching::dispatch::WIDEST_RADIUS_M;
 use domain::rides::booking::transfer;
 use domain::rides::trip::StepInitiator;
 use follow::Followers;
+use ledger::Reach;
 use people_search::Scans;
 use phone_backup::PhoneBackups;
 use proto::code::{Code, Refusal};
@@ -277,9 +279,9 @@ impl Handlers {
             // Requests that need no actor
             Submit(rpc) => self.submit(rpc).await,
             WalletEntries(rpc) => self.store.wallet_entries(rpc).await,
-            DriverAdjustments(rpc) => self.store.adjustments_of(rpc).await,
+            DriverAdjustments(rpc) => self.store.adjustments_of(rpc, Reach::ALL).await,
             GetAccounts(rpc) => self.store.accounts(rpc.slot, rpc.scope).await,
-            GetTotals(rpc) => self.reports.totals(rpc).await,
+            GetTotals(rpc) => Box::pin(self.reports.totals(rpc)).await,
             GetStatement(rpc) => Box::pin(self.reports.statement(rpc)).await,
             ReadDaybook(rpc) => Box::pin(self.reports.daybook(rpc)).await,
             GetRider(rpc) => self.store.rider(rpc.rider).await,
@@ -291,8 +293,12 @@ impl Handlers {
             ListRecords(rpc) => self.store.list(&rpc.query).await,
             ListJobs(rpc) => self.store.jobs(rpc).await,
             FindPeople(rpc) => self.find_people(rpc.scope, &rpc.text).await,
-            RiderBookings(rpc) => self.store.bookings_of(rpc).await,
-            DriverTrips(rpc) => self.store.trips_of(rpc).await,
+            RiderBookings(rpc) => {
+                self.store.bookings_of(rpc.rider, rpc.before, rpc.max, reach_of(rpc.recent)).await
+            },
+            DriverTrips(rpc) => {
+                self.store.trips_of(rpc.driver, rpc.before, rpc.max, reach_of(rpc.recent)).await
+            },
             PushDown(rpc) => Ok(self.sockets.push_and_flush(rpc.session, rpc.push).await),
             GetChanges(rpc) => self.followers.changes(&rpc.after),
             Follow(rpc) => self.followers.follow(rpc.follows).await,

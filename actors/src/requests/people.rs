@@ -103,7 +103,7 @@ impl Handlers {
             None => self.store.booking(id).await?,
         };
         let Some(trip) = booking.trip else { return Ok((booking, None)) };
-        let trip = self.store.read_local_or_refuse(Key::Trip(trip), Code::TripNotFound)?;
+        let trip = self.store.read_or_refuse(Key::Trip(trip), Code::TripNotFound).await?;
         Ok((booking, Some(self.add_driver_details(trip).await?)))
     }
 

@@ -1,12 +1,13 @@
 //! What a partition reads for reports: a page of its daybook, and a page of a driver's statement.
 
-use crate::store::{Store, malformed, read_applied, refusal};
+use crate::store::{Store, malformed, refusal};
 use domain::payments::daybook;
 use domain::payments::daybook::READ_MAX;
+use ledger::Reach;
 use proto::code::Refusal;
 use proto::record::daybook::{DaybookRows, Details, Line, Position, RowKind};
 use proto::record::{Booking, Key, Payment, Rider};
-use proto::rpc::{DriverAdjustments, DriverTrips, GetStatement, ReadDaybook, Statement};
+use proto::rpc::{DriverAdjustments, GetStatement, ReadDaybook, Statement};
 use proto::{BookingId, PaymentId, Slot, TripId, WallMs, codec};
 use std::sync::Arc;
 use tokio::task::yield_now;
@@ -20,11 +21,26 @@ pub(crate) struct Reports {
     pub(crate) store: Arc<Store>,
 }
 
+/// Returns the key of the payment that a line is about. `None` if its booking had no trip.
+fn payment_key(line: &Line) -> Option<Key> {
+    let id_of = if line.row.kind == RowKind::Tip { PaymentId::of_tip } else { PaymentId::of };
+    line.row.ride.trip.map(|(trip, _)| Key::Payment(id_of(trip)))
+}
+
 impl Reports {
     /// Returns rows of the partition's daybook, newest first. It stops at the filter's `since`, at
     /// `max` lines, or when it has read [`READ_MAX`] rows.
     pub(crate) async fn daybook(&self, request: ReadDaybook) -> Result<DaybookRows, Refusal> {
-        let ReadDaybook { slot, filter, mut before, max, with_details } = request;
+        let (slot, with_details) = (request.slot, request.with_details);
+        let mut rows = self.daybook_rows(request).await?;
+        if with_details {
+            self.add_details(slot, &mut rows.lines).await?;
+        }
+        Ok(rows)
+    }
+
+    async fn daybook_rows(&self, request: ReadDaybook) -> Result<DaybookRows, Refusal> {
+        let ReadDaybook { slot, filter, mut before, max, .. } = request;
         let partitions = &self.store.partitions;
         let mut lines = Vec::new();
         let mut read = 0;
@@ -38,7 +54,7 @@ impl Reports {
                 Key::daybook_prefix(),
                 end,
                 count,
-                ledger::Reach::ALL,
+                Reach::Between(filter.since, before.at),
             );
             let rows = rows.await.map_err(refusal)?;
             for (key, value) in &rows {
@@ -58,8 +74,7 @@ impl Reports {
                 before = Position { at, booking };
                 let row = codec::decode(value).map_err(malformed)?;
                 if daybook::matches(&filter, &row) {
-                    let line = Line { at, row, details: None, payment: None };
-                    lines.push(if with_details { self.with_details(line)? } else { line });
+                    lines.push(Line { at, row, details: None, payment: None });
                 }
             }
             if rows.len() < count {
@@ -73,38 +88,52 @@ impl Reports {
 
     /// Adds what booking, rider and payment say now. They are in the partition of the row, which
     /// was read with a quorum, so this replica has them.
-    fn with_details(&self, line: Line) -> Result<Line, Refusal> {
-        let partitions = &self.store.partitions;
-        let ride = line.row.ride;
-        let id_of = if line.row.kind == RowKind::Tip { PaymentId::of_tip } else { PaymentId::of };
-        let payment = ride.trip.map(|(trip, _)| Key::Payment(id_of(trip)));
-        let payment = payment.map(|key| read_applied::<Payment>(partitions, key)).transpose()?;
-        let booking = read_applied::<Booking>(partitions, Key::Booking(ride.booking))?;
-        let rider = read_applied::<Rider>(partitions, Key::Rider(ride.rider))?;
-        // An erased rider who has registered again has no past bookings, so their name stays away.
-        let details = booking.zip(rider).map(|(booking, rider)| Details {
-            rider_name: rider.name,
-            passenger: booking.passenger().map(|passenger| passenger.name.clone()),
-            reference: booking.reference().map(str::to_owned),
-            pickup_address: booking.pickup.address,
-            destination_address: booking.destination.map(|place| place.address),
-        });
-        let payment = payment.flatten().map(|payment| payment.state);
-        Ok(Line { details: details.map(Box::new), payment, ..line })
+    async fn add_details(&self, slot: Slot, lines: &mut [Line]) -> Result<(), Refusal> {
+        let mut keys = Vec::new();
+        for line in &*lines {
+            keys.extend([Key::Booking(line.row.ride.booking), Key::Rider(line.row.ride.rider)]);
+            keys.extend(payment_key(line));
+        }
+        let records = self.store.read_many(slot, keys).await?;
+        for line in lines {
+            let booking = records.get::<Booking>(Key::Booking(line.row.ride.booking))?;
+            let rider = records.get::<Rider>(Key::Rider(line.row.ride.rider))?;
+            // An erased rider who has registered again has no past bookings, so their name stays
+            // away.
+            let details = booking.zip(rider).map(|(booking, rider)| Details {
+                rider_name: rider.name,
+                passenger: booking.passenger().map(|passenger| passenger.name.clone()),
+                reference: booking.reference().map(str::to_owned),
+                pickup_address: booking.pickup.address,
+                destination_address: booking.destination.map(|place| place.address),
+            });
+            line.details = details.map(Box::new);
+            if let Some(key) = payment_key(line) {
+                line.payment = records.get::<Payment>(key)?.map(|payment| payment.state);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the newest trips and adjustments of a driver, at most `max` together.
     pub(crate) async fn statement(&self, request: GetStatement) -> Result<Statement, Refusal> {
-        let GetStatement { driver: id, before, max } = request;
+        let GetStatement { driver: id, before, max, since } = request;
         let driver = Box::new(self.store.driver(id).await?);
         let partitions = &self.store.partitions;
         let applied =
             || partitions.ledger().applied_until(partitions.group(id.slot())).map_err(refusal);
         let (_, began_at) = applied()?;
-        let trips = DriverTrips { driver: id, before: Some((before, TripId::from_raw(0))), max };
-        let mut trips = self.store.trips_of(trips).await?;
+        let reach = match since {
+            Some(since) => Reach::Between(since, before),
+            None => Reach::ALL,
+        };
+        let end = Some((before, TripId::from_raw(0)));
+        let mut trips = self.store.trips_of(id, end, max, reach).await?;
+        // If the trips fill the page, no adjustment before the last of them is shown.
+        let oldest = trips.last().filter(|_| trips.len() == usize::from(max)).map(|it| it.at);
+        let reach = Reach::Between(oldest.max(since).unwrap_or_default(), before);
         let adjustments = DriverAdjustments { driver: id, before: Some(before), max };
-        let mut adjustments = self.store.adjustments_of(adjustments).await?;
+        let mut adjustments = self.store.adjustments_of(adjustments, reach).await?;
         let times = trips.iter().map(|it| it.at).chain(adjustments.iter().map(|it| it.at));
         let mut times: Vec<_> = times.collect();
         times.sort_unstable();

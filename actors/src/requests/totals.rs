@@ -3,16 +3,16 @@
 //! ride.
 
 use super::reports::Reports;
-use crate::store::read_applied;
 use domain::payments::totals::{DAYS_MAX, Totals};
 use domain::payments::{accounts, earnings};
 use domain::rides::booking::schedule::DESK_AHEAD_MAX_MS;
+use ledger::Reach;
 use proto::code::{Code, Refusal};
 use proto::record::payments::{AdjustmentKind, DayTotal, PaymentState};
 use proto::record::people::party::Party;
-use proto::record::{Booking, Key, Payment, Refunds};
-use proto::rpc::{DriverAdjustments, DriverTrips, GetTotals, RiderBookings};
-use proto::{DriverId, PaymentId, RiderId, TripId, WallMs};
+use proto::record::{Key, Payment, Trip};
+use proto::rpc::{DriverAdjustments, GetTotals};
+use proto::{DriverId, PaymentId, RiderId, Slot, TripId, WallMs};
 use std::collections::BTreeMap;
 
 /// Maximum number of pages in one response: 2,000 rides. A driver has some 20 on a day.
@@ -34,7 +34,7 @@ impl Reports {
         }
         let mut totals = Totals::default();
         match party {
-            Party::Rider(rider) => self.add_bookings(rider, &days, first, &mut totals).await?,
+            Party::Rider(rider) => self.add_bookings(rider, &days, first, end, &mut totals).await?,
             Party::Driver(driver) => {
                 self.add_trips(driver, &days, first, end, &mut totals).await?;
             }
@@ -53,7 +53,8 @@ impl Reports {
         let revisions = self.revisions_since(driver, first).await?;
         let mut before = Some((end, TripId::from_raw(0)));
         for _ in 0..PAGES_PER_RESPONSE_MAX {
-            let page = self.store.trips_of(DriverTrips { driver, before, max: PAGE_SIZE }).await?;
+            let page =
+                self.store.trips_of(driver, before, PAGE_SIZE, Reach::Between(first, end)).await?;
             for driven in &page {
                 if let Some(earned) = driven.earned {
                     let change_minor = revisions.get(&driven.trip).copied().unwrap_or(0);
@@ -82,7 +83,8 @@ impl Reports {
         let mut before = None;
         for _ in 0..PAGES_PER_RESPONSE_MAX {
             let request = DriverAdjustments { driver, before, max: PAGE_SIZE };
-            let page = self.store.adjustments_of(request).await?;
+            let page =
+                self.store.adjustments_of(request, Reach::Between(first, WallMs(u64::MAX))).await?;
             for past in &page {
                 if matches!(past.adjustment.kind, AdjustmentKind::Reduction | AdjustmentKind::Tip)
                     && let Some(trip) = past.trip
@@ -101,21 +103,51 @@ impl Reports {
         Err(too_many())
     }
 
-    /// Returns what a trip has cost its rider with their late tip, and what was refunded of that.
-    /// The barrier with which the trip was read covers its payments.
-    fn cost_and_refunds(&self, trip: TripId, billed_minor: u64) -> Result<(u64, u64), Refusal> {
-        let partitions = &self.store.partitions;
-        let payment = |id| read_applied::<Payment>(partitions, Key::Payment(id));
-        let Some(fare) = payment(PaymentId::of(trip))? else { return Ok((billed_minor, 0)) };
-        let tip = payment(PaymentId::of_tip(trip))?.filter(|tip| tip.state == PaymentState::Paid);
-        let mut cost_minor = 0;
-        let mut refunded_minor = 0;
-        for payment in tip.iter().chain([&fare]) {
-            let refunds = read_applied::<Refunds>(partitions, Key::Refunds(payment.id))?;
-            cost_minor += payment.total_minor;
-            refunded_minor += refunds.map_or(0, |refunds| refunds.refunded_minor);
+    /// Adds what some trips have cost their rider with the late tips, and what was refunded of
+    /// that. The barrier with which the bookings were read covers their trips and payments.
+    async fn add_costs(
+        &self,
+        slot: Slot,
+        trips: Vec<Key>,
+        days: &[WallMs],
+        totals: &mut Totals,
+    ) -> Result<(), Refusal> {
+        let records = self.store.read_many(slot, trips.clone()).await?;
+        let mut billed = Vec::new();
+        let mut keys = Vec::new();
+        for key in trips {
+            let trip: Trip = records.get(key)?.ok_or(Code::TripNotFound)?;
+            let ended_at = trip.transitions.last().map(|last| last.at);
+            if let Some((earned, at)) = domain::rides::trip::earned_amounts(&trip).zip(ended_at)
+                && days.first().is_some_and(|first| *first <= at)
+            {
+                billed.push((trip.id, earned, at));
+                keys.extend([PaymentId::of(trip.id), PaymentId::of_tip(trip.id)].map(Key::Payment));
+            }
         }
-        Ok((cost_minor, refunded_minor))
+
+        let records = self.store.read_many(slot, keys).await?;
+        let mut payments: Vec<Payment> = Vec::new();
+        for (trip, ..) in &billed {
+            if let Some(fare) = records.get(Key::Payment(PaymentId::of(*trip)))? {
+                let tip = records.get::<Payment>(Key::Payment(PaymentId::of_tip(*trip)))?;
+                payments.push(fare);
+                payments.extend(tip.filter(|tip| tip.state == PaymentState::Paid));
+            }
+        }
+        let refunds = self.store.read_refunds(slot, &payments).await?;
+        let mut sums: BTreeMap<TripId, (u64, u64)> = BTreeMap::new();
+        for (payment, refunds) in payments.iter().zip(refunds) {
+            let (cost_minor, refunded_minor) = sums.entry(payment.id.trip()).or_default();
+            *cost_minor += payment.total_minor;
+            *refunded_minor += refunds.map_or(0, |refunds| refunds.refunded_minor);
+        }
+
+        for (trip, earned, at) in billed {
+            let (minor, refunded_minor) = sums.remove(&trip).unwrap_or((earned.total_minor, 0));
+            totals.add(days, at, earned.currency, minor, refunded_minor);
+        }
+        Ok(())
     }
 
     async fn add_bookings(
@@ -123,25 +155,23 @@ impl Reports {
         rider: RiderId,
         days: &[WallMs],
         first: WallMs,
+        end: WallMs,
         totals: &mut Totals,
     ) -> Result<(), Refusal> {
+        // A booking may be much older than its ride. But it is evicted only after the ride, so if
+        // the database has nothing of these days, it has no booking that counts.
+        let reach = Reach::Between(first, end);
         let mut before = None;
         let mut is_complete = false;
         for _ in 0..PAGES_PER_RESPONSE_MAX {
-            let page =
-                self.store.bookings_of(RiderBookings { rider, before, max: PAGE_SIZE }).await?;
+            let page = self.store.bookings_of(rider, before, PAGE_SIZE, reach).await?;
             // A ride may have been booked long before it began.
-            let may_count = |booking: &&Booking| booking.opened_at.plus_ms(RIDE_MAX_MS) >= first;
-            for trip in page.iter().filter(may_count).filter_map(|booking| booking.trip) {
-                let trip = self.store.trip(trip).await?;
-                let ended_at = trip.transitions.last().map(|last| last.at);
-                if let Some((earned, at)) = domain::rides::trip::earned_amounts(&trip).zip(ended_at)
-                {
-                    let (minor, refunded_minor) =
-                        self.cost_and_refunds(trip.id, earned.total_minor)?;
-                    totals.add(days, at, earned.currency, minor, refunded_minor);
-                }
-            }
+            let trips = page
+                .iter()
+                .filter(|booking| booking.opened_at.plus_ms(RIDE_MAX_MS) >= first)
+                .filter_map(|booking| booking.trip.map(Key::Trip))
+                .collect();
+            self.add_costs(rider.slot(), trips, days, totals).await?;
             match page.last() {
                 Some(last)
                     if page.len() == usize::from(PAGE_SIZE)

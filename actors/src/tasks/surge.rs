@@ -68,8 +68,8 @@ impl SurgeUpdater {
     /// Commits the table of a minute. Returns false if that must be tried again.
     async fn update_surge(&self, book: &Rulebook, city: CityId, minute: u64) -> bool {
         // Later tables come from a leader whose clock was ahead, and must not delay this one.
-        let before = Some(minute);
-        let last = match self.store.surge_tables(GetSurgeTables { city, before, max: 1 }).await {
+        let request = GetSurgeTables { city, before: Some(minute), max: 1, recent: Some(true) };
+        let last = match self.store.surge_tables(request).await {
             Ok(tables) => tables.into_iter().next(),
             Err(refusal) => {
                 debug!(city = city.0, error = %refusal, "failed to read a surge table");

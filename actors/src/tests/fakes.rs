@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::machine::{Level, StateMachine};
 use proto::random::RandomSource;
+use proto::record::Key;
 use proto::record::matching::explain::Explanation;
 use proto::record::payments::{Card, RefundState, Returned};
 use proto::record::phone_backup::{Backup, BackupKey};
@@ -45,6 +46,11 @@ pub(super) struct Fakes {
     pub(super) found_by_peer: Mutex<Option<Found>>,
     /// While it is false, the periodic scan finds nothing, so only the supervisor can resume work.
     pub(super) lists_open_work: AtomicBool,
+    /// What the provider says has gone back to the payer of any payment.
+    pub(super) returned: Mutex<Returned>,
+    pub(super) archive_lost_at: Mutex<Option<WallMs>>,
+    /// While it is true, each missing key with a time may be in an unavailable archive database.
+    pub(super) is_archive_down: AtomicBool,
     machine: Mutex<Machine>,
     archive: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
     sequence: AtomicU64,
@@ -62,6 +68,9 @@ impl Fakes {
             proposals: AtomicU64::new(0),
             found_by_peer: Mutex::default(),
             lists_open_work: AtomicBool::new(false),
+            returned: Mutex::default(),
+            archive_lost_at: Mutex::default(),
+            is_archive_down: AtomicBool::new(false),
             machine: Mutex::default(),
             archive: Mutex::default(),
             sequence: AtomicU64::new(1),
@@ -92,18 +101,26 @@ impl Ledger for Fakes {
         self.archive.lock().extend(applied.archived);
         ok(Committed { index: self.sequence.fetch_add(1, Relaxed), at, outcome: applied.outcome })
     }
-    fn read(&self, _: GroupId, key: Vec<u8>) -> BoxFuture<'_, Result<Option<Vec<u8>>, Refused>> {
-        ok(self.get(&key))
+    fn read(
+        &self,
+        group: GroupId,
+        key: Vec<u8>,
+    ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Refused>> {
+        Box::pin(std::future::ready(self.read_stale(group, &key)))
     }
     fn read_stale(&self, _: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
-        Ok(self.get(key))
+        let has_time = Key::from_bytes(key).is_ok_and(|key| key.time().is_some());
+        match self.get(key) {
+            None if has_time && self.is_archive_down.load(Relaxed) => Err(Refused::Offloaded),
+            value => Ok(value),
+        }
     }
     fn read_many(
         &self,
-        _: GroupId,
+        group: GroupId,
         keys: Vec<Vec<u8>>,
     ) -> BoxFuture<'_, Result<Vec<Option<Vec<u8>>>, Refused>> {
-        ok(keys.iter().map(|key| self.get(key)).collect())
+        Box::pin(std::future::ready(keys.iter().map(|key| self.read_stale(group, key)).collect()))
     }
     fn inspect(&self, _: GroupId, reader: &mut dyn FnMut(&dyn Any)) -> Result<(), Refused> {
         reader(&*self.machine.lock());
@@ -151,7 +168,7 @@ impl Ledger for Fakes {
         unimplemented!()
     }
     fn applied_until(&self, _: GroupId) -> Result<(u64, WallMs), Refused> {
-        unimplemented!()
+        Ok((self.sequence.load(Relaxed) - 1, self.clock.wall()))
     }
     fn changes(&self, _: GroupId, _: u64) -> Result<proto::machine::RecentChanges, Refused> {
         unimplemented!()
@@ -212,7 +229,7 @@ impl Provider for Fakes {
         unimplemented!()
     }
     fn returned(&self, _: IntentRef) -> BoxFuture<'_, Result<Returned, ProviderError>> {
-        unimplemented!()
+        ok(*self.returned.lock())
     }
     fn payment_of(&self, _: IntentRef) -> BoxFuture<'_, Result<Option<PaymentId>, ProviderError>> {
         unimplemented!()

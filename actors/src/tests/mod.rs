@@ -1,5 +1,6 @@
 //! Tests of the actors in virtual time, without a node, a network or a disk.
 
+mod archive;
 mod fakes;
 mod fixes;
 mod late_commits;
@@ -102,6 +103,10 @@ impl World {
             monitor: Default::default(),
             may_have_left: Arc::new(|_| false),
             recovered_at: Arc::new(|| None),
+            archive_lost_at: Arc::new({
+                let fakes = fakes.clone();
+                move || *fakes.archive_lost_at.lock()
+            }),
             level: Arc::new(move || *cluster_level.lock()),
             serves: Arc::new(|_| true),
             fencing: fakes.clone(),

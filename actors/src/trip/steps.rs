@@ -95,7 +95,7 @@ impl Trips {
     pub(crate) async fn cancellation_fee(&self, id: TripId) -> Result<u64, Refusal> {
         let trip = self.store.trip(id).await?;
         let booking =
-            self.store.read_local_or_refuse(Key::Booking(trip.booking), Code::BookingNotFound)?;
+            self.store.read_or_refuse(Key::Booking(trip.booking), Code::BookingNotFound).await?;
         let car = if trip.state == TripState::Arrived {
             let seen = last_position(&self.peers, &trip).await;
             seen.map(|seen| self.dispatcher.waiting_cars.position(&trip, seen))

@@ -8,7 +8,7 @@ use crate::infra::Infra;
 use crate::store;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, ReplySender};
-use ledger::Partitions;
+use ledger::{Partitions, Reach};
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::rides::trail::TrailPiece;
@@ -166,7 +166,7 @@ impl Trips {
 
         let group = self.store.partitions.group(trip.slot());
         self.trails.call(group, |reply| Message::Add { trip, driver, piece, reply }).await?;
-        let mut stored: Trip = self.store.read_local_or_refuse(Key::Trip(trip), Code::Retry)?;
+        let mut stored: Trip = self.store.read_or_refuse(Key::Trip(trip), Code::Retry).await?;
         // The caller needs only the trip's state and steps, and these points are most of its bytes.
         stored.meter.waiting = Vec::new();
         Ok(stored)
@@ -178,9 +178,12 @@ impl Trips {
         request: ReadTrail,
     ) -> Result<Vec<(WallMs, TrailPiece)>, Refusal> {
         let ReadTrail { trip, before, max } = request;
-        let before = before.map(|before| Key::TripTrail(trip, before).to_bytes());
-        let page = self.store.archived(trip.slot(), Key::trail_prefix(trip), before, max).await?;
-        self.store.read_local_or_refuse::<Trip>(Key::Trip(trip), Code::TripNotFound)?;
+        let before = before.map(|before| Key::TripTrail(trip, before));
+        // All keys of a trail have the time of its trip.
+        let reach = Reach::Between(trip.created_at(), trip.created_at());
+        let page =
+            self.store.page(trip.slot(), Key::trail_prefix(trip), before, max, reach).await?;
+        self.store.read_or_refuse::<Trip>(Key::Trip(trip), Code::TripNotFound).await?;
         page.into_iter().map(store::decode_trail_piece).collect()
     }
 }

@@ -403,6 +403,12 @@ pub fn start_refund(
     })
 }
 
+/// Returns true if the refunds of a payment may have left the live state by a time. They stay there
+/// for as long as another refund is possible.
+pub fn may_have_archived_refunds(payment: &Payment, at: WallMs) -> bool {
+    at.since(payment.settled_at.unwrap_or(payment.opened_at)) > REFUNDABLE_MS
+}
+
 /// Returns the empty refund record for a paid payment.
 pub fn no_refunds(payment: &Payment) -> Refunds {
     Refunds {

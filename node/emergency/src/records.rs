@@ -30,6 +30,8 @@ const FIRST_CAR_LOOKUP_TIMEOUT: Duration = Duration::from_millis(200);
 /// A trip that has ended still belongs to an emergency for this long, in milliseconds. A rider may
 /// press the button after they have got out.
 const RECENT_TRIP_MS: u64 = 30 * 60 * 1_000;
+/// An ended trip that began this long ago is not read, in milliseconds. Nodes keep a day at least.
+const TRIP_AGE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
 
 impl Sos {
     /// Gives the service its way to the partitions.
@@ -79,7 +81,9 @@ async fn read(
             let reads: Vec<_> =
                 open.map(|&booking| router.request(GetBooking { booking }, context)).collect();
             let rides = try_join_all(reads).await?.into_iter().filter(|it| it.delivery.is_none());
+            // An old trip is of no use, and reading it could wait for the archive database.
             let last = rider.last_trip.map(|last| last.trip);
+            let last = last.filter(|trip| now.since(trip.created_at()) < TRIP_AGE_MAX_MS);
             (rider.name, None, rides.filter_map(|ride| ride.trip).chain(last).collect())
         }
         Party::Driver(driver) => {

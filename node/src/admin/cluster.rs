@@ -135,6 +135,12 @@ impl ClusterInfo {
         self.ledger.watch_cluster_info().borrow().cluster.level.require(needed)
     }
 
+    /// Returns the field `recent` of a request for a list that must not wait for the archive
+    /// database. Older nodes would refuse the field, but nothing is evicted while they run.
+    pub(crate) fn recent_only(&self) -> Option<bool> {
+        self.require_level(Level::THIRD).is_ok().then_some(true)
+    }
+
     /// Returns the cluster as this node knows it.
     pub fn cluster(&self) -> api::Cluster {
         let view = self.membership.view();

@@ -399,6 +399,13 @@ const KINDS: &[Kind] = &[
         apply: apply_drill,
     },
     Kind {
+        name: super::ARCHIVE_LOSS,
+        count_max: 1,
+        has_versions: false,
+        check: |_, _, body| Ok(body),
+        apply: |_, _, _| Ok(()),
+    },
+    Kind {
         name: retention::NAME,
         count_max: 1,
         has_versions: true,

@@ -70,6 +70,8 @@ impl Documents {
         let mut newer: Vec<_> = documents
             .iter()
             .filter(|(name, _)| with_staff || *name != staff::NAME)
+            // Each region has its own archive database.
+            .filter(|(name, _)| *name != super::ARCHIVE_LOSS)
             .filter(|(name, document)| is_newer(name, document, known.get(*name).copied()))
             .collect();
         newer.sort_by_key(|(name, _)| {

@@ -7,6 +7,7 @@ use arc_swap::ArcSwap;
 use connectors::events::{ConfiguredSink, SinkError};
 use domain::policy::tenants::Tenants;
 use domain::seeded_bugs::{SeededBug, SeededBugs};
+use ledger::Refused;
 use parking_lot::Mutex;
 use proto::record::events::sink::SinkCursor;
 use proto::units::Clock;
@@ -20,6 +21,8 @@ use tokio::time::{sleep, timeout};
 
 /// How often the log is checked for new events. The check takes less than a microsecond.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause while the next event needs the archive database, and that is unavailable.
+const ARCHIVE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The events of one turn.
 const EVENTS_PER_TURN_MAX: usize = 256;
 /// After this time, another partition may send to the same sink, in milliseconds.
@@ -172,6 +175,16 @@ impl Delivery {
             let page = match deps.feed.page(*group, scope, after, EVENTS_PER_TURN_MAX, &wants).await
             {
                 Ok(page) => page,
+                Err(error @ Refused::ArchiveUnavailable) => {
+                    // The other partitions go on meanwhile.
+                    drop(turn);
+                    *progress.error.lock() = Some(error.to_string());
+                    if let Ok(Some(at)) = deps.feed.next_event_time(*group, after).await {
+                        progress.oldest_pending_ms.store(at.0, Ordering::Relaxed);
+                    }
+                    sleep(ARCHIVE_RETRY_INTERVAL).await;
+                    continue;
+                }
                 Err(error) => {
                     tracing::debug!(%group, sink = target.name, %error, "failed to read events for sink");
                     sleep(POLL_INTERVAL).await;

@@ -1,4 +1,5 @@
-//! Reads the messages of partitions from this node's replicas.
+//! Reads the messages of partitions from this node's replicas. An event about an old ride, such as
+//! a refund, also needs records from the archive database.
 
 use crate::events::topics::topics;
 use crate::events::views::{ConversionError, TopicFilter, message};
@@ -7,10 +8,20 @@ use ledger::{Cursor, LoggedEvent, LoggedPage, Partitions, Refused};
 use proto::record::Key;
 use proto::record::events::event::{self, Mark};
 use proto::{GroupId, Scope, WallMs, codec};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How many events are converted before other tasks run. Each needs up to three records.
 const EVENTS_PER_YIELD: usize = 64;
+
+/// Records from the archive database. `None` for a key that it does not have.
+type Fetched = BTreeMap<Key, Option<Vec<u8>>>;
+
+/// The result of an attempt to convert an event.
+enum Conversion {
+    Done(Option<Event>),
+    /// It needs this record from the archive database.
+    Needs(Key),
+}
 
 pub(crate) const fn mark(cursor: Cursor) -> Mark {
     Mark { index: cursor.index, n: cursor.n }
@@ -52,7 +63,8 @@ impl Feed {
     }
 
     /// Returns the messages of at most `max` events after a position, without those outside a
-    /// scope.
+    /// scope. While the archive database is unavailable, the page ends before the first event that
+    /// needs it, or fails if that is the first of all.
     pub(crate) async fn page(
         &self,
         group: GroupId,
@@ -63,15 +75,45 @@ impl Feed {
     ) -> Result<MessagePage, Refused> {
         let read = self.partitions.ledger().event_page(group, cursor(after), max).await?;
         let LoggedPage { events, lost_upto } = read;
-        let upto = events.last().map(|event| mark(event.cursor));
-        let mut messages = Vec::new();
-        for some in events.chunks(EVENTS_PER_YIELD) {
-            for logged in some.iter().filter(|logged| is_in_scope(scope, logged)) {
-                messages.extend(self.message(group, logged, wants)?);
+        let mut end = events.len();
+        let mut pending: Vec<usize> =
+            (0..end).filter(|n| is_in_scope(scope, &events[*n])).collect();
+        let mut messages = BTreeMap::new();
+        let mut fetched = Fetched::new();
+        // One record names the next: refunds, payment, trip and booking. So there are at most four
+        // calls to the database, each for all events of the page.
+        while !pending.is_empty() {
+            let mut missing = BTreeSet::new();
+            let attempts = std::mem::take(&mut pending);
+            for some in attempts.chunks(EVENTS_PER_YIELD) {
+                for &n in some {
+                    match self.message(group, &events[n], wants, &fetched)? {
+                        Conversion::Done(message) => messages.extend(message.map(|it| (n, it))),
+                        Conversion::Needs(key) => {
+                            missing.insert(key);
+                            pending.push(n);
+                        }
+                    }
+                }
+                tokio::task::yield_now().await;
             }
-            tokio::task::yield_now().await;
+            let Some(&first) = pending.first() else { break };
+            let keys = missing.iter().map(|key| key.to_bytes()).collect();
+            match self.partitions.ledger().read_many(group, keys).await {
+                Ok(values) => fetched.extend(missing.into_iter().zip(values)),
+                Err(refused) if first == 0 => return Err(refused),
+                Err(_) => {
+                    end = first;
+                    break;
+                }
+            }
         }
-        Ok(MessagePage { messages, upto, lost_upto: lost_upto.map(mark) })
+        messages.retain(|n, _| *n < end);
+        Ok(MessagePage {
+            messages: messages.into_values().collect(),
+            upto: events[..end].last().map(|event| mark(event.cursor)),
+            lost_upto: lost_upto.map(mark),
+        })
     }
 
     fn message(
@@ -79,11 +121,15 @@ impl Feed {
         group: GroupId,
         logged: &LoggedEvent,
         wants: &TopicFilter<'_>,
-    ) -> Result<Option<Event>, Refused> {
-        let read = |key: Key| self.partitions.ledger().read_stale(group, &key.to_bytes());
+        fetched: &Fetched,
+    ) -> Result<Conversion, Refused> {
+        let read = |key: Key| match fetched.get(&key) {
+            Some(value) => Ok(value.clone()),
+            None => self.partitions.ledger().read_stale(group, &key.to_bytes()),
+        };
         let id = mark(logged.cursor).id(group);
         match message(logged, &read, wants) {
-            Ok(Some(message)) => Ok(Some(Event {
+            Ok(Some(message)) => Ok(Conversion::Done(Some(Event {
                 event_id: id,
                 previous_event_id: id,
                 event_type: message.topic.to_owned(),
@@ -91,13 +137,14 @@ impl Feed {
                 booking_id: message.booking,
                 city_id: message.city.map(|city| city.0),
                 content: message.content,
-            })),
-            Ok(None) | Err(ConversionError::Erased) => Ok(None),
+            }))),
+            Ok(None) | Err(ConversionError::Erased) => Ok(Conversion::Done(None)),
+            Err(ConversionError::Offloaded(key)) => Ok(Conversion::Needs(key)),
             Err(ConversionError::Ledger(refused)) => Err(refused),
             // A newer build wrote it. Its topics are not known here.
             Err(error @ (ConversionError::Codec(_) | ConversionError::Incomplete)) => {
                 tracing::error!(event = %id, %error, "skipped event: failed to convert it to a message");
-                Ok(None)
+                Ok(Conversion::Done(None))
             }
         }
     }

@@ -57,6 +57,9 @@ pub(crate) enum ConversionError {
     /// The replica cannot be read now.
     #[error("the replica cannot be read: {0}")]
     Ledger(#[from] Refused),
+    /// A record must be fetched first.
+    #[error("{0:?} may be in the archive database")]
+    Offloaded(Key),
     /// The event or a record has a format that this build does not know.
     #[error("the event cannot be decoded: {0}")]
     Codec(#[from] CodecError),
@@ -178,7 +181,10 @@ struct Source<'a> {
 
 impl Source<'_> {
     fn find<T: DeserializeOwned>(&self, key: Key) -> Result<T, ConversionError> {
-        let record = (self.read)(key)?.ok_or(ConversionError::Erased)?;
+        let record = match (self.read)(key) {
+            Err(Refused::Offloaded) => return Err(ConversionError::Offloaded(key)),
+            read => read?.ok_or(ConversionError::Erased)?,
+        };
         Ok(codec::decode(&record)?)
     }
 

@@ -9,7 +9,7 @@ use forwarding::router::Served;
 use http_server::extractors::RequestContext;
 use http_server::reader::Reader;
 use http_server::response::Reply;
-use ledger::Ledger as _;
+use ledger::{Ledger as _, Refused};
 use proto::code::Refusal;
 use proto::codec;
 use proto::record::Key;
@@ -85,7 +85,15 @@ pub(crate) fn with_stale_header<T, V: Serialize + PartialSchema>(
     Ok(response)
 }
 
-/// Reads a record from the local replica. `None` if there is no replica or no record.
+/// Returns true if the local replica says that a record can only be in the archive database.
+pub(crate) fn is_offloaded(app: &App, key: Key) -> bool {
+    let Some(partitions) = app.router.partitions() else { return false };
+    let read = partitions.ledger().read_stale(partitions.group(key.slot()), &key.to_bytes());
+    read == Err(Refused::Offloaded)
+}
+
+/// Reads a record from the local replica. `None` if there is no replica, or if it lacks the record.
+/// The owner may still have it, or find it in the archive database.
 pub(crate) fn read_local<T: DeserializeOwned>(app: &App, key: Key) -> Option<T> {
     let group = app.router.partitions()?.group(key.slot());
     let bytes = app.cluster_info.ledger.read_stale(group, &key.to_bytes()).ok()??;

@@ -236,28 +236,32 @@ pub(crate) async fn of_trip(
 }
 
 /// Returns the current status of the payment of a trip's bill. `None` if the cluster does not
-/// charge the rider, or if the payment can't be read now.
+/// charge the rider.
 pub(crate) async fn status_of(
     app: &App,
     context: Context,
     trip: Option<&Trip>,
-) -> Option<PaymentStatus> {
-    let payment = PaymentId::of(trip.filter(|trip| is_charged(trip))?.id);
-    Some(views::payment_status(find(app, context, payment).await.ok()??.payment.state))
+) -> Result<Option<PaymentStatus>, Refusal> {
+    let Some(trip) = trip.filter(|trip| is_charged(trip)) else { return Ok(None) };
+    let found = find(app, context, PaymentId::of(trip.id)).await?;
+    Ok(found.map(|reply| views::payment_status(reply.payment.state)))
 }
 
-/// Marks the completed bookings of one rider that are paid. If their payments can't be read now,
-/// they stay completed.
-pub(crate) async fn mark_paid(app: &App, call: &RequestContext, bookings: &mut [Booking]) {
+/// Marks the completed bookings of one rider that are paid.
+pub(crate) async fn mark_paid(
+    app: &App,
+    call: &RequestContext,
+    bookings: &mut [Booking],
+) -> Result<(), Refusal> {
     let payment = |booking: &Booking| {
         let is_over =
             booking.method != Method::External && booking.state == BookingState::Completed;
         booking.trip.filter(|_| is_over).map(PaymentId::of)
     };
     let payments: Vec<PaymentId> = bookings.iter().filter_map(payment).collect();
-    let Some(first) = payments.first() else { return };
+    let Some(first) = payments.first() else { return Ok(()) };
     let request = GetPayments { slot: first.slot(), payments };
-    let Ok(found) = app.router.send(request, call.context()).await.result else { return };
+    let found = app.router.send(request, call.context()).await.result?;
     let is_paid = |reply: &&PaymentReply| reply.payment.state == PaymentState::Paid;
     let paid: BTreeSet<PaymentId> =
         found.iter().filter(is_paid).map(|reply| reply.payment.id).collect();
@@ -266,4 +270,5 @@ pub(crate) async fn mark_paid(app: &App, call: &RequestContext, bookings: &mut [
             booking.state = BookingState::Paid;
         }
     }
+    Ok(())
 }

@@ -135,7 +135,7 @@ pub(crate) async fn city_surge(
     }
     // The table of the next minute may exist already.
     let before = before.map_or(app.clock.wall().0 / MINUTE_MS + 1, |ms| ms.div_ceil(MINUTE_MS));
-    let request = GetSurgeTables { city, before: Some(before), max: TABLES_PER_PAGE };
+    let request = GetSurgeTables { city, before: Some(before), max: TABLES_PER_PAGE, recent: None };
     let served = app.router.send(request, call.context().unscoped()).await;
     call.respond(StatusCode::OK, served, |_, tables| {
         Ok(CitySurge { tables: tables.iter().map(table_view).collect() })

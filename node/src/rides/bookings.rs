@@ -296,7 +296,11 @@ pub(crate) async fn booking(
         eligibility::check_not_banned(&app, &call).await?;
     }
     if let Ok(booking) = &mut served.result {
-        charges::mark_paid(&app, &call, slice::from_mut(booking)).await;
+        let marked = charges::mark_paid(&app, &call, slice::from_mut(booking)).await;
+        // A stale reply must not need the leader, and may lag behind the payment.
+        if !is_stale {
+            marked?;
+        }
     }
     let mut offer = served.result.as_ref().ok().and_then(|it| views::open_offer(call.reader(), it));
     if let Some(offer) = &mut offer {

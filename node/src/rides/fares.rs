@@ -4,6 +4,7 @@ use crate::App;
 use crate::http::stale;
 use api::Offer;
 use proto::TripId;
+use proto::code::Refusal;
 use proto::record::pricing::fare::{Estimate, Quote};
 use proto::record::{Booking, Key, Place};
 use proto::rpc::{Context, GetBills, GetBooking};
@@ -53,15 +54,15 @@ pub(crate) async fn fetch_ride_details(app: &App, context: Context, offer: &mut 
 }
 
 /// Returns what a rider pays for the trips of their ended bookings, in minor units of the bookings'
-/// currencies. Returns nothing if the trips can't be read now.
+/// currencies.
 pub(crate) async fn totals(
     app: &App,
     context: Context,
     bookings: &[Booking],
-) -> BTreeMap<TripId, u64> {
+) -> Result<BTreeMap<TripId, u64>, Refusal> {
     let ended = bookings.iter().filter(|booking| booking.state.is_over());
     let trips: Vec<TripId> = ended.filter_map(|booking| booking.trip).collect();
-    let Some(first) = trips.first() else { return BTreeMap::new() };
+    let Some(first) = trips.first() else { return Ok(BTreeMap::new()) };
     let request = GetBills { slot: first.slot(), trips };
-    app.router.send(request, context).await.result.unwrap_or_default().into_iter().collect()
+    Ok(app.router.send(request, context).await.result?.into_iter().collect())
 }

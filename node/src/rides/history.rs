@@ -21,10 +21,11 @@ use http_server::extractors::{Id, QueryParams, RequestContext};
 use http_server::paging::PageQuery;
 use http_server::reader::DataKind;
 use http_server::response::{Json, Reply};
+use proto::code::{Code, Refusal};
 use proto::record::people::party::Party;
 use proto::record::rides::trip::PastTrip;
 use proto::record::{Booking, BookingState, Payment, Trip};
-use proto::rpc::{DriverTrips, GetBooking, GetRider, GetTrip, RiderBookings};
+use proto::rpc::{DriverTrips, GetBooking, GetPayments, GetRider, GetTrip, RiderBookings};
 use proto::{BookingId, DriverId, PaymentId, RiderId, TripId, WallMs};
 use serde::Deserialize;
 use std::cmp::Reverse;
@@ -43,6 +44,10 @@ pub(crate) struct BookingsFilter {
     /// True for only the bookings with the status `SCHEDULED`. They all come in one page, so
     /// `cursor` and `limit` have no effect.
     scheduled: Option<bool>,
+    /// True for a list that never waits for the archive database. It has all open bookings, and at
+    /// least those that ended within a day. Payments are not read, so `total_minor` is missing, and
+    /// a paid ride may have the status `COMPLETED`.
+    recent: Option<bool>,
 }
 
 access!(bookings: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
@@ -69,12 +74,16 @@ pub(crate) async fn bookings(
     if filter.scheduled == Some(true) {
         return scheduled(&app, &call, rider).await;
     }
-    let request = RiderBookings { rider, before, max };
+    let is_recent = filter.recent == Some(true);
+    let recent = app.cluster_info.recent_only().filter(|_| is_recent);
+    let request = RiderBookings { rider, before, max, recent };
     let mut served = app.router.send(request, call.context()).await;
     let mut totals = BTreeMap::new();
-    if let Ok(found) = &mut served.result {
-        charges::mark_paid(&app, &call, found).await;
-        totals = fares::totals(&app, call.context(), found).await;
+    if let Ok(found) = &mut served.result
+        && !is_recent
+    {
+        charges::mark_paid(&app, &call, found).await?;
+        totals = fares::totals(&app, call.context(), found).await?;
     }
     let view = |booking: Booking| {
         let total_minor = booking.trip.and_then(|trip| totals.get(&trip).copied());
@@ -141,26 +150,50 @@ pub(crate) async fn driven(
     let before = page.cursor::<TripCursor>()?;
     let max = page.limit()?;
     let before = before.map(|TripCursor(at, trip)| (at, trip));
-    let request = DriverTrips { driver, before, max };
+    let request = DriverTrips { driver, before, max, recent: None };
     let served = app.router.send(request, call.context()).await;
-    let read = |past| join(recent_trip(&app, &call, past), reducible_payment(&app, &call, past));
-    let reads = served.result.iter().flatten().map(read);
-    let trips = join_all(reads.collect::<Vec<_>>()).await;
+    let past = served.result.as_deref().unwrap_or_default();
+    let trips: Vec<_> = past.iter().map(|past| recent_trip(&app, &call, past)).collect();
+    let (trips, payments) = join(join_all(trips), reducible_payments(&app, &call, past)).await;
+    let mut payments = payments?;
     call.respond(StatusCode::OK, served, |reader, found: Vec<PastTrip>| {
         let last = found.last().filter(|_| found.len() == usize::from(max));
         let next_cursor = last.map(|past| format!("{}.{}", past.at.0, past.trip));
-        let view = |(past, (trip, payment))| views::past_trip(reader, past, trip, payment);
+        let view = |(past, trip): (PastTrip, _)| {
+            let payment = payments.remove(&past.trip);
+            views::past_trip(reader, past, trip, payment)
+        };
         Ok(TripsPage { next_cursor, bookings: found.into_iter().zip(trips).map(view).collect() })
     })
 }
 
-/// Reads the payment of a trip whose bill the office may have reduced. `None` for any other, or if
-/// the read fails.
-async fn reducible_payment(app: &App, call: &RequestContext, past: &PastTrip) -> Option<Payment> {
-    if !past.earned?.collection.is_by_cluster() {
-        return None;
+/// Reads the payments of the trips whose bills the office may have reduced. They are in the
+/// partitions of their riders, each of which gets one request.
+async fn reducible_payments(
+    app: &App,
+    call: &RequestContext,
+    trips: &[PastTrip],
+) -> Result<BTreeMap<TripId, Payment>, Refusal> {
+    let Some(partitions) = app.router.partitions() else { return Ok(BTreeMap::new()) };
+    let mut requests = BTreeMap::new();
+    for past in trips {
+        if past.earned.is_some_and(|earned| earned.collection.is_by_cluster()) {
+            let slot = past.trip.slot();
+            let request = requests
+                .entry(partitions.group(slot))
+                .or_insert_with(|| GetPayments { slot, payments: Vec::new() });
+            request.payments.push(PaymentId::of(past.trip));
+        }
     }
-    Some(charges::find(app, call.context(), PaymentId::of(past.trip)).await.ok()??.payment)
+    let reads: Vec<_> =
+        requests.into_values().map(|request| app.router.send(request, call.context())).collect();
+    let mut payments = BTreeMap::new();
+    for served in join_all(reads).await {
+        // The refusal may name the owner of a rider, who is not that of the driver.
+        let found = served.result.map_err(|refusal| Refusal::new(Code::Retry, refusal.detail))?;
+        payments.extend(found.into_iter().map(|reply| (reply.payment.id.trip(), reply.payment)));
+    }
+    Ok(payments)
 }
 
 /// Reads a trip whose exact places its driver still sees. `None` for an older one, or if the read

@@ -218,12 +218,15 @@ async fn recent_places(
     context: Context,
     here: Point,
 ) -> Result<Vec<api::Place>, Refusal> {
-    let request = RiderBookings { rider, before: None, max: RECENT_BOOKINGS };
-    let (record, found) = tokio::join!(record, app.router.send(request, context));
-    if is_banned(record?.ban.as_ref(), app.clock.wall()) {
+    let record = record.await?;
+    if is_banned(record.ban.as_ref(), app.clock.wall()) {
         let why = "a banned party sees only receipts of past rides";
         return Err(Refusal::new(Code::Forbidden, why));
     }
+    // An app that restarts during a ride does not wait for the archive database.
+    let recent = record.active.and_then(|_| app.cluster_info.recent_only());
+    let request = RiderBookings { rider, before: None, max: RECENT_BOOKINGS, recent };
+    let found = app.router.send(request, context).await;
     let ends = found
         .result?
         .into_iter()

@@ -193,10 +193,10 @@ pub(crate) async fn trip(
     if served.result.as_ref().is_ok_and(|trip| trip.state.is_over()) {
         eligibility::check_not_banned(&app, &call).await?;
     }
-    let details = TripDetails {
-        approach: car_approach(&app, &call, &served).await,
-        payment: charges::status_of(&app, call.context(), served.result.as_ref().ok()).await,
-    };
+    let payment = charges::status_of(&app, call.context(), served.result.as_ref().ok()).await;
+    // A stale reply must not need the leader, and may lag behind the payment.
+    let payment = if old { payment.unwrap_or_default() } else { payment? };
+    let details = TripDetails { approach: car_approach(&app, &call, &served).await, payment };
     stale::with_stale_header(&call, served, old, |reader, trip| {
         views::trip_with(reader, trip, &details)
     })

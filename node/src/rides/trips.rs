@@ -1,6 +1,6 @@
 //! Replies of drivers to offers, and the steps of a trip.
 
-use crate::http::openapi;
+use crate::http::{openapi, stale};
 use crate::phone_backup::step::orders_after_step;
 use crate::rides::step_age::StepAge;
 use crate::rides::{desk, fares, itinerary, validate, views};
@@ -295,11 +295,14 @@ async fn is_slip_used(app: &App, call: &RequestContext, trip: TripId, slip: &str
     let Some(own) = read(trip).await.filter(|it| is_own(it) && it.terminal_slip.is_none()) else {
         return false;
     };
-    let request = DriverTrips { driver: own.driver, before: None, max: RECENT_TRIPS };
+    // The driver is waiting, so rides in the archive database are not compared.
+    let recent = app.cluster_info.recent_only();
+    let request = DriverTrips { driver: own.driver, before: None, max: RECENT_TRIPS, recent };
     let recent = app.router.send(request, call.context()).await.result.unwrap_or_default();
     let by_terminal = recent
         .iter()
-        .filter(|it| it.earned.is_some_and(|it| it.collection == Collection::TERMINAL));
+        .filter(|it| it.earned.is_some_and(|it| it.collection == Collection::TERMINAL))
+        .filter(|it| !stale::is_offloaded(app, proto::record::Key::Trip(it.trip)));
     let reads: Vec<_> = by_terminal.map(|past| read(past.trip)).collect();
     join_all(reads).await.into_iter().flatten().any(|it| it.terminal_slip.as_deref() == Some(slip))
 }

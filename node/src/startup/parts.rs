@@ -184,6 +184,10 @@ impl NodeParts {
                 let known = self.ledger.watch_cluster_info();
                 move || known.borrow().cluster.recovery.map(|recovery| recovery.at)
             }),
+            archive_lost_at: Arc::new({
+                let ledger = self.ledger.clone();
+                move || Some(ledger.document(crate::documents::ARCHIVE_LOSS).ok()??.at)
+            }),
             figures: Arc::new({
                 let outbox = Arc::clone(&self.outbox);
                 let sos = Arc::clone(&self.emergencies.sos);

@@ -531,7 +531,11 @@ impl NodeParts {
             booking_admission: self.booking_admission(),
             driver_search: self.driver_search(),
             links: Arc::clone(&self.links),
-            surge_tables: SurgeTables::new(Arc::clone(&self.router), Arc::clone(&self.clock)),
+            surge_tables: SurgeTables::new(
+                Arc::clone(&self.router),
+                Arc::clone(&self.clock),
+                self.ledger.clone(),
+            ),
             router: Arc::clone(&self.router),
             membership: self.membership.clone(),
             pings,

@@ -189,6 +189,8 @@ Actors(ActorRequest) {
         before: Option<(WallMs, TripId)>,
         /// Maximum number of trips to return.
         max: u16,
+        /// True to leave out what has moved to the archive database. Needs feature level 3.
+        recent: Option<bool>,
     } -> Vec<PastTrip>, |request| Route::Slot(request.driver.slot());
 
     // Rides: the rider's partition.
@@ -318,6 +320,8 @@ Actors(ActorRequest) {
         before: Option<BookingId>,
         /// Maximum number of bookings to return.
         max: u16,
+        /// True to leave out what has moved to the archive database. Needs feature level 3.
+        recent: Option<bool>,
     } -> Vec<Booking>, |request| Route::Slot(request.rider.slot());
 
     // Sockets and streams.
@@ -530,6 +534,8 @@ Actors(ActorRequest) {
         before: Option<u64>,
         /// Maximum number of tables to return.
         max: u16,
+        /// True to leave out what has moved to the archive database. Needs feature level 3.
+        recent: Option<bool>,
     } -> Vec<SurgeTable>, |request| Route::Slot(request.city.slot());
     /// Returns the fee that the rider would pay for cancelling now, in minor units such as cents.
     GetCancellationFee {
@@ -537,9 +543,9 @@ Actors(ActorRequest) {
     } -> u64, |request| Route::Slot(request.trip.slot());
 
     // Payments.
-    /// Reads payments of one rider. Those that do not exist are missing in the response.
+    /// Reads payments of one partition. Those that do not exist are missing in the response.
     GetPayments {
-        /// The slot of the rider.
+        /// Any hash slot of the partition, to route the request.
         slot: Slot,
         /// The payments, at most one page of them.
         payments: Vec<PaymentId>,
@@ -610,6 +616,8 @@ Actors(ActorRequest) {
         before: WallMs,
         /// Maximum number of trips and adjustments together.
         max: u16,
+        /// Those from before this time may be left out. Needs feature level 3.
+        since: Option<WallMs>,
     } -> Statement, |request| Route::Slot(request.driver.slot());
     /// Returns rows of a partition's daybook (its list of ended bookings and price corrections),
     /// newest first.

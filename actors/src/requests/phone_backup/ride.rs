@@ -37,10 +37,10 @@ impl PhoneBackups {
         // While the trip is under way, all three records must be of the same moment.
         for _ in 0..READ_ATTEMPTS_MAX {
             let before = log_position()?;
-            let trip: Trip = store.read_local_or_refuse(Key::Trip(id), Code::TripNotFound)?;
+            let trip: Trip = store.read_or_refuse(Key::Trip(id), Code::TripNotFound).await?;
             let booking =
-                store.read_local_or_refuse(Key::Booking(booking), Code::BookingNotFound)?;
-            let rider = store.read_local_or_refuse(Key::Rider(rider), Code::RiderNotFound)?;
+                store.read_or_refuse(Key::Booking(booking), Code::BookingNotFound).await?;
+            let rider = store.read_or_refuse(Key::Rider(rider), Code::RiderNotFound).await?;
             if trip.state.is_over() || log_position()? == before {
                 return Ok(for_phone(rider, booking, trip));
             }

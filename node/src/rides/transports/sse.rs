@@ -198,7 +198,8 @@ impl Follower {
             self.car = CarView::of(records);
             if wants_state && trip.as_ref().is_some_and(is_charged) {
                 let context = app.router.internal_context(REQUEST_TIMEOUT_MS);
-                payment = Some(Box::pin(charges::status_of(app, context, trip.as_ref())).await?);
+                payment =
+                    Some(Box::pin(charges::status_of(app, context, trip.as_ref())).await.ok()??);
             }
         }
         let state =
