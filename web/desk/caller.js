@@ -16,11 +16,14 @@ const NUMBER_MIN = 6;
 /** So many different rides are offered, from so many bookings. */
 const RIDES = 5;
 const BOOKINGS = 20;
+/** How long the request for older bookings is repeated, in milliseconds. */
+const OLDER_MS = 2_000;
 
 /**
  * What is known of the caller. With `matches` there is no `rider` until one is chosen.
  * `doubt` says why there may be a rider who was not found.
- * @typedef {{ rider?: Rider, bookings: Booking[], matches: Rider[], doubt?: string }} Found
+ * @typedef {{ rider?: Rider, bookings: Booking[], matches: Rider[], doubt?: string,
+ *     lacksOlder?: boolean }} Found
  */
 /** @type {Found} */
 const UNKNOWN = { bookings: [], matches: [] };
@@ -122,8 +125,29 @@ export class Caller {
         this.#pending = find(signal)
             .catch((error) => ({ ...UNKNOWN, doubt: sentence(error.message) }))
             .then((found) => {
-                if (!signal.aborted) this.#show(found);
+                if (signal.aborted) return;
+                this.#show(found);
+                if (found.rider && found.bookings.length < BOOKINGS) void this.#addOlder(found.rider, signal);
             });
+    }
+
+    /**
+     * Adds the rides that may be in the archive database. Neither a key nor a booking waits for them.
+     * @param {Rider} rider
+     * @param {AbortSignal} signal
+     */
+    async #addOlder({ rider_id: id }, signal) {
+        const path = url('/v1/riders/{id}/bookings', { id, limit: BOOKINGS });
+        const all = await get(path, { signal, retry_timeout_ms: OLDER_MS }).catch(() => null);
+        if (signal.aborted) return;
+        // They go to the end, so that the marked ride stays in its place.
+        const known = this.#found.bookings;
+        const ids = new Set(known.map(({ booking_id }) => booking_id));
+        const older = (all?.bookings ?? []).filter(({ booking_id }) => !ids.has(booking_id));
+        if (all && !older.length) return;
+        this.#found = { ...this.#found, bookings: [...known, ...older], lacksOlder: !all };
+        show(this.#summary, ...this.#describe());
+        this.#drawOptions();
     }
 
     /** @param {AbortSignal} signal @returns {Promise<Found>} */
@@ -158,7 +182,7 @@ export class Caller {
     }
 
     #describe() {
-        const { rider, bookings, matches, doubt } = this.#found;
+        const { rider, bookings, matches, doubt, lacksOlder } = this.#found;
         if (doubt) return [h('span', { class: 'bad' }, `The caller could not be looked up. ${doubt}`)];
         if (matches.length && this.newNumber) return [h('strong', 'New caller'), 'unless you press ↓'];
         if (matches.length) return ['Choose the caller with ↓ and Enter.'];
@@ -177,6 +201,7 @@ export class Caller {
             banned && h('span', { class: 'bad' }, `banned until ${time(rider.banned_until_ms ?? 0)}`),
             owes && h('span', { class: 'bad' }, 'has an unpaid ride: book in cash or on account'),
             waiting > 0 && h('span', { class: 'bad' }, `has ${some(waiting, 'waiting bill')}`),
+            lacksOlder && h('span', 'Earlier rides cannot be loaded just now.'),
         ];
     }
 
@@ -256,8 +281,7 @@ const isConfirmed = ({ external_id }) => !external_id;
 
 /** @param {Rider} rider @param {AbortSignal} signal @returns {Promise<Found>} */
 async function withRides(rider, signal) {
-    const { bookings } = await get(url('/v1/riders/{id}/bookings', { id: rider.rider_id, limit: BOOKINGS }), {
-        signal,
-    });
+    const path = url('/v1/riders/{id}/bookings', { id: rider.rider_id, limit: BOOKINGS, recent: true });
+    const { bookings } = await get(path, { signal });
     return { rider, bookings, matches: [] };
 }

@@ -39,6 +39,7 @@ const APP = `hansom-web/${new URL(import.meta.url).pathname.split('/')[2]}`;
 /** The pause after a failed exchange, in milliseconds: at first, and after a minute. */
 const EXCHANGE_AGAIN_MS = 5_000;
 const EXCHANGE_LATER_MS = 30_000;
+const DAY_MS = 24 * 60 * 60 * 1_000;
 /**
  * How long an exchange waits for the response to a step, which would make it unnecessary, in milliseconds.
  */
@@ -254,6 +255,13 @@ export function followRoute() {
     readDetails();
 }
 
+/**
+ * Returns true for a job whose last step was over a day ago, as on a phone that was not used for long. Its
+ * trip may be in the archive database.
+ * @param {Job} job
+ */
+const isOld = ({ trip }) => Date.now() - (trip.transitions.at(-1)?.at_ms ?? Infinity) > DAY_MS;
+
 async function read() {
     const before = changes;
     const [driver, { stops }] = await Promise.all([
@@ -263,7 +271,10 @@ async function read() {
     const named = [
         driver.current_trip_id,
         ...stops.map(({ trip_id }) => trip_id),
-        ...shift.jobs.map(({ trip }) => trip.trip_id),
+        // An outage of that database must not keep the driver from new work.
+        ...shift.jobs
+            .filter((job) => !(isOld(job) && isOver(job.trip) && !isCashDue(job.trip)))
+            .map(({ trip }) => trip.trip_id),
     ];
     /** @type {Trip[]} */
     const trips = await Promise.all(

@@ -7,7 +7,7 @@ import { startCommands } from '../phone/commands.js';
 import { emergency, Incident } from '../phone/incident.js';
 import { background, call, network } from '../phone/network.js';
 import { office } from '../phone/office.js';
-import { actions, button, firstName, icon, lead, roundButton, row, rows } from '../phone/parts.js';
+import { actions, button, firstName, icon, lead, note, roundButton, row, rows } from '../phone/parts.js';
 import { here, located, point } from '../phone/position.js';
 import { emergencyButton } from '../phone/safety.js';
 import { complain, mount, openPanel, render, say } from '../phone/shell.js';
@@ -24,6 +24,7 @@ import {
     billNotes,
     cardName,
     hasManyRides,
+    olderBookings,
     openWallet,
     readRider,
     rider,
@@ -81,6 +82,7 @@ function homeScreen() {
                         }),
                     ),
                 ),
+            olderBookings.isMissing && note(t('Your earlier rides cannot be loaded just now.')),
         ],
     };
 }

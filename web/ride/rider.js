@@ -1,11 +1,12 @@
 // What the page knows of its rider: their record, their last bookings, and what they pay with.
 
+import { sleep } from '../api.js';
 import { h } from '../dom.js';
 import { money, sentence } from '../format.js';
 import { me } from '../phone/account.js';
 import { mayObject, objectionEffect, unpaidText } from '../phone/bill.js';
 import { isPending, send } from '../phone/commands.js';
-import { background, call, patiently, unlessRetryable } from '../phone/network.js';
+import { background, call, isRetryable, patiently, unlessRetryable } from '../phone/network.js';
 import { actions, button, note, row, rows, warning, when } from '../phone/parts.js';
 import { leaveFor, lookUpOnReturn, payWithBank, returnUrl } from '../phone/paying.js';
 import { ask, complain, openPanel, render, say } from '../phone/shell.js';
@@ -74,20 +75,63 @@ export const hasManyRides = () =>
 /** Sends `change` after each reading. */
 export const riderChanges = new EventTarget();
 
+/** The bookings of the last reading, which never waits for the archive database. @type {Booking[]} */
+let recentBookings = [];
+/** `isMissing` is true while the older bookings cannot be read. */
+export const olderBookings = { isRequested: false, isMissing: false };
+
+/**
+ * Returns the recent bookings and the ended ones of another list, newest first.
+ * @param {Booking[]} others
+ */
+function withRecent(others) {
+    const ids = new Set(recentBookings.map(({ booking_id }) => booking_id));
+    // An open booking is always among the recent ones, so any other has ended since it was read.
+    const ended = others.filter(
+        ({ booking_id, status }) =>
+            !ids.has(booking_id) && !['SCHEDULED', 'PENDING', 'ASSIGNED'].includes(status),
+    );
+    const all = [...recentBookings, ...ended];
+    return all.sort((a, b) => b.created_at_ms - a.created_at_ms).slice(0, BOOKINGS);
+}
+
+/** Adds the older bookings, for their places and their payment method. Nothing waits for them. */
+const readOlder = background(
+    async () => {
+        const { bookings } = await call('GET', me.path.join('/bookings', { limit: BOOKINGS }));
+        rider.bookings = withRecent(bookings);
+        olderBookings.isMissing = false;
+        void remember('rider', rider);
+        render();
+    },
+    undefined,
+    (failures) => {
+        olderBookings.isMissing = true;
+        render();
+        return sleep(Math.min(POLL_DELAY_MIN_MS * 2 ** failures, POLL_DELAY_MAX_MS));
+    },
+);
+
 /** Reads all of `rider` again. */
 export const readRider = background(async () => {
     const [record, { bookings }] = await Promise.all([
         call('GET', url('/v1/riders/{id}', { id: me.id })),
-        call('GET', me.path.join('/bookings', { limit: BOOKINGS })),
+        call('GET', me.path.join('/bookings', { limit: BOOKINGS, recent: true })),
     ]);
     const ids = [...(record.unpaid_payment_ids ?? []), ...(record.waiting_payment_ids ?? [])];
     const unpaid = await Promise.all(ids.map(readPayment));
     const { tip } = rider;
     if (tip && !tip.settled_at_ms) {
-        const current = await readPayment(tip.payment_id).catch(unlessRetryable);
+        // A tip that an earlier page has left may be in the archive database, and must block no ride.
+        const current = await readPayment(tip.payment_id).catch((error) =>
+            isRetryable(error) ? tip : unlessRetryable(error),
+        );
         if (rider.tip === tip) rider.tip = current;
     }
-    Object.assign(rider, { record, bookings });
+    recentBookings = bookings;
+    Object.assign(rider, { record, bookings: withRecent(rider.bookings) });
+    if (!olderBookings.isRequested && bookings.length < BOOKINGS) readOlder();
+    olderBookings.isRequested = true;
     setBills(unpaid);
     // A charge may still fail after the rider has left the screen of its ride.
     clearTimeout(nextPoll);
