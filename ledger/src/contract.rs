@@ -144,9 +144,8 @@ pub enum Reach {
     /// None, so the page never waits for the database. It has all that is live, and all that was
     /// archived within the last day.
     Local,
-    /// Those whose keys have a [time](proto::machine::StateMachine::key_time) from the first to the
-    /// last. The database is only called if it may have such a key. Records with other times may
-    /// be on the page, or be missing.
+    /// All of them if it may have a key with a [time](proto::machine::StateMachine::key_time) from
+    /// the first to the last, and otherwise none.
     Between(WallMs, WallMs),
 }
 
