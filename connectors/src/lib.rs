@@ -7,11 +7,14 @@
 //! * [`sos`]: dispatch centres.
 //! * [`map`]: Photon, which finds places.
 //! * [`http_client`]: the one way to call such a service over HTTP.
+//! * [`postgres`] and [`tls`]: the connections that several clients share.
 
 pub mod events;
 pub mod http_client;
 pub mod map;
 pub mod notifications;
 pub mod payments;
+pub mod postgres;
 pub mod secret;
 pub mod sos;
+pub mod tls;

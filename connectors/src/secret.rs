@@ -11,6 +11,13 @@ impl Secret {
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
+
+    /// Splits credentials of the form `USER:PASSWORD`.
+    pub fn user_and_password(&self) -> Result<(String, Self), String> {
+        let line = self.0.split_once(':');
+        let (user, password) = line.ok_or("credentials must have a line with USER:PASSWORD")?;
+        Ok((user.to_owned(), Self::new(password)))
+    }
 }
 
 impl std::fmt::Debug for Secret {

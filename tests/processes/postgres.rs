@@ -3,99 +3,15 @@
 
 use crate::support::events::wait_for_sink_cursors;
 use crate::support::nodes::{Cluster, table_from};
-use crate::support::skip::{self, skip};
+use crate::support::postgres::{PASSWORD, Server};
 use crate::support::test_lock::ClusterPermit;
 use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use tempfile::{NamedTempFile, TempDir};
-use testkit::{SQUARE, eventually, free_address, note_seen};
-
-const PASSWORD: &str = "elephant";
-
-/// A server that only accepts encrypted connections.
-struct Server {
-    /// The folder of its programs.
-    programs: PathBuf,
-    directory: TempDir,
-    port: String,
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _is_down_already = self.command("pg_ctl stop -D data -m immediate").status();
-    }
-}
+use std::fs;
+use tempfile::NamedTempFile;
+use testkit::{SQUARE, eventually};
 
 impl Server {
-    /// Returns `None` if this machine has no PostgreSQL.
-    fn start() -> Option<Self> {
-        // Debian has a folder for each version.
-        let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten();
-        let mut programs = versions.map(|version| version.unwrap().path().join("bin"));
-        let Some(programs) = programs.find(|programs| programs.join("initdb").exists()) else {
-            skip(skip::POSTGRESQL);
-            return None;
-        };
-        let directory = tempfile::tempdir().unwrap();
-        // The server may have another user.
-        fs::set_permissions(directory.path(), Permissions::from_mode(0o777)).unwrap();
-        let port = free_address().port().to_string();
-        let server = Self { programs, directory, port };
-        let write = |file: &str, text: &str| {
-            fs::write(server.directory.path().join(file), text).unwrap();
-        };
-        write("password", PASSWORD);
-        server.run(
-            "initdb -D data -U hansom --pwfile=password -A scram-sha-256 -E UTF8 --no-locale -N",
-        );
-        server.run(
-            "openssl req -x509 -nodes -days 9 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 \
-             -subj /CN=localhost -addext subjectAltName=IP:127.0.0.1 \
-             -addext basicConstraints=critical,CA:FALSE \
-             -keyout data/server.key -out data/server.crt",
-        );
-        write("data/pg_hba.conf", "hostssl all all 127.0.0.1/32 scram-sha-256\n");
-        let settings = format!(
-            "port = {}\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\nssl = on\n\
-             fsync = off\n",
-            server.port
-        );
-        write("data/postgresql.auto.conf", &settings);
-        server.run("pg_ctl start -D data -l log");
-        Some(server)
-    }
-
-    /// Returns a command in the directory of the server. PostgreSQL does not run as root.
-    fn command(&self, line: &str) -> Command {
-        let mut command = Command::new("env");
-        if rustix::process::geteuid().is_root() {
-            command.args(["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"]);
-        }
-        command.args(line.split(' ')).current_dir(&self.directory);
-        command.env("PATH", format!("{}:/usr/bin:/bin", self.programs.display()));
-        command.stdout(Stdio::null()).stderr(Stdio::null());
-        command
-    }
-
-    fn run(&self, line: &str) {
-        let status = self.command(line).status().unwrap();
-        let log = fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
-        assert!(status.success(), "{line}: {status}\n{log}");
-    }
-
-    /// Returns the result of a query as text. Empty if it fails.
-    fn query(&self, sql: &str) -> String {
-        let mut psql = Command::new(self.programs.join("psql"));
-        psql.args(["-XAt", "-h", "127.0.0.1", "-p", &self.port, "-U", "hansom", "-d", "postgres"]);
-        let output = psql.args(["-c", sql]).env("PGPASSWORD", PASSWORD).output().unwrap();
-        note_seen(&format!("{output:?}"));
-        String::from_utf8(output.stdout).unwrap().trim().to_owned()
-    }
-
     /// Returns the stored messages in the order of their partitions.
     fn messages(&self) -> Option<Vec<Value>> {
         let sql = "SELECT json_agg(data ORDER BY partition, log_index, n) FROM hansom_events";

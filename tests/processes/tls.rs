@@ -33,7 +33,7 @@ fn fixture(name: &str) -> PathBuf {
 
 /// Opens a connection with a full handshake.
 async fn connect(to: SocketAddr) -> TlsStream<TcpStream> {
-    let client = connectors::events::tls::client(Some(&fixture("ca.pem"))).unwrap();
+    let client = connectors::tls::client(Some(&fixture("ca.pem"))).unwrap();
     let stream = TcpStream::connect(to).await.unwrap();
     TlsConnector::from(client).connect(to.ip().into(), stream).await.unwrap()
 }

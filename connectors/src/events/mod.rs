@@ -3,7 +3,6 @@
 pub mod kafka;
 pub mod nats;
 pub mod postgres;
-pub mod tls;
 pub mod webhook;
 
 use api::Event;

@@ -180,7 +180,7 @@ mod tests {
     async fn sink() -> (Nats, TcpListener) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let urls = vec![format!("nats://{}", listener.local_addr().unwrap())];
-        let tls = crate::events::tls::client(None).unwrap();
+        let tls = crate::tls::client(None).unwrap();
         (Nats::new(Servers { urls, tls, credentials: Credentials::None }), listener)
     }
 

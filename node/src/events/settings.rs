@@ -3,19 +3,20 @@
 use crate::events::topics::topics;
 use connectors::events::kafka::{Kafka, Mechanism};
 use connectors::events::nats::{Credentials, Nats, Servers};
-use connectors::events::postgres::{self, Postgres};
+use connectors::events::postgres::Postgres;
 use connectors::events::webhook::{Webhook, key};
 use connectors::events::{
-    ConfiguredSink, DRIVER_LOCATION, LocationSink, MAIL, Sink, Start, is_selected, tls,
+    ConfiguredSink, DRIVER_LOCATION, LocationSink, MAIL, Sink, Start, is_selected,
 };
+use connectors::postgres::Server;
 use connectors::secret::Secret;
+use connectors::tls::{self, extract_root_cert};
 use proto::record::events::sink::{NAME_MAX, SINKS_MAX};
 use proto::units::Clock;
 use reqwest::Url;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -132,7 +133,9 @@ fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Configured
                     topics().filter(|topic| is_selected(&wanted, topic)).map(str::to_owned);
                 Arc::new(parse_kafka(&address, needed.collect(), secret, sasl.unwrap_or_default())?)
             }
-            Kind::Postgresql => Arc::new(parse_postgres(&address, secret, clock)?),
+            Kind::Postgresql => {
+                Arc::new(Postgres::new(Server::parse(&address, secret.as_ref())?, clock))
+            }
             Kind::Webhook => Arc::new(parse_webhook(&address, secret, clock)?),
         })
     };
@@ -196,17 +199,6 @@ fn host_and_port(text: &str, port: u16) -> Result<String, String> {
     Ok(format!("{host}:{}", given.unwrap_or(port)))
 }
 
-/// Takes `sslrootcert` out of the address of a database or broker, because no client library knows
-/// it. Returns the rest and the file. As in libpq, the value `system` names no file.
-fn extract_root_cert(address: &str) -> (String, Option<PathBuf>) {
-    let Some((base, query)) = address.split_once('?') else { return (address.to_owned(), None) };
-    let (own, rest): (Vec<_>, Vec<_>) =
-        query.split('&').partition(|it| it.starts_with("sslrootcert="));
-    let file = own.last().and_then(|it| it.split_once('=')).map(|(_, file)| file);
-    let rest = if rest.is_empty() { base.to_owned() } else { format!("{base}?{}", rest.join("&")) };
-    (rest, file.filter(|file| *file != "system").map(PathBuf::from))
-}
-
 fn parse_nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> {
     let (address, authority) = extract_root_cert(address);
     let (encrypted, rest) = without_scheme(&address, "nats", "tls")?;
@@ -232,27 +224,10 @@ fn parse_kafka(
     let (encrypted, rest) = without_scheme(&address, "kafka", "kafkas")?;
     let brokers: Result<Vec<String>, String> =
         rest.split(',').map(|one| host_and_port(one, KAFKA_PORT)).collect();
-    let user = secret.map(user_and_password).transpose()?;
+    let user = secret.as_ref().map(Secret::user_and_password).transpose()?;
     let sasl = user.map(|(user, password)| mechanism.of(&user, &password));
     let tls = encrypted.then(|| tls::client(authority.as_deref())).transpose()?;
     Ok(Kafka::new(brokers?, topics, tls, sasl))
-}
-
-fn user_and_password(secret: Secret) -> Result<(String, Secret), String> {
-    let line = secret.0.split_once(':');
-    let (user, password) = line.ok_or("credentials must have a line with USER:PASSWORD")?;
-    Ok((user.to_owned(), Secret::new(password)))
-}
-
-fn parse_postgres(
-    address: &str,
-    secret: Option<Secret>,
-    clock: Arc<dyn Clock>,
-) -> Result<Postgres, String> {
-    let user = secret.map(user_and_password).transpose()?;
-    let (address, authority) = extract_root_cert(address);
-    let tls = tls::client(authority.as_deref())?;
-    Ok(Postgres::new(postgres::config(&address, user)?, tls, clock))
 }
 
 fn parse_webhook(

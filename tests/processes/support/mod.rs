@@ -9,6 +9,7 @@ pub(crate) mod lists;
 pub(crate) mod load;
 pub(crate) mod nodes;
 pub(crate) mod people;
+pub(crate) mod postgres;
 pub(crate) mod repeats;
 pub(crate) mod replicas;
 pub(crate) mod skip;

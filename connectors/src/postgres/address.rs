@@ -2,6 +2,10 @@
 
 use crate::http_client::cause;
 use crate::secret::Secret;
+use crate::tls;
+use rustls::ClientConfig;
+use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio_postgres::Config;
 use tokio_postgres::config::{LoadBalanceHosts, SslMode, TargetSessionAttrs};
@@ -9,8 +13,32 @@ use tokio_postgres::config::{LoadBalanceHosts, SslMode, TargetSessionAttrs};
 /// How long a server may take to accept a connection. Then the next server of the address follows.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Parses an address. `user` has the name and the password. No error contains a password.
-pub fn config(address: &str, user: Option<(String, Secret)>) -> Result<Config, String> {
+/// Where a database is, and how to log in to it.
+#[derive(Clone)]
+pub struct Server {
+    pub(super) config: Config,
+    pub(super) tls: Arc<ClientConfig>,
+}
+
+impl fmt::Debug for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Server").field("hosts", &self.config.get_hosts()).finish_non_exhaustive()
+    }
+}
+
+impl Server {
+    /// Parses an address, and credentials of the form `USER:PASSWORD`. Reads the certificate
+    /// authorities, but does not connect. No error contains a password.
+    pub fn parse(address: &str, credentials: Option<&Secret>) -> Result<Self, String> {
+        let user = credentials.map(Secret::user_and_password).transpose()?;
+        let (address, authority) = tls::extract_root_cert(address);
+        let tls = tls::client(authority.as_deref())?;
+        Ok(Self { config: config(&address, user)?, tls })
+    }
+}
+
+/// Parses an address without `sslrootcert`. `user` has the name and the password.
+fn config(address: &str, user: Option<(String, Secret)>) -> Result<Config, String> {
     if !address.starts_with("postgresql://") && !address.starts_with("postgres://") {
         return Err("address must begin with postgresql://".to_owned());
     }
@@ -31,10 +59,10 @@ pub fn config(address: &str, user: Option<(String, Secret)>) -> Result<Config, S
         config.user(name).password(password.0);
     }
     config.application_name("hansom").connect_timeout(CONNECT_TIMEOUT);
-    // A standby would refuse the messages.
+    // A standby would refuse all writes.
     config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-    // A server that accepts a connection and then hangs takes the whole time of a delivery. If it
-    // were always the first one, the others would never be tried.
+    // A server that accepts a connection and then hangs takes the whole time of a call. If it were
+    // always the first one, the others would never be tried.
     config.load_balance_hosts(LoadBalanceHosts::Random);
     Ok(config)
 }

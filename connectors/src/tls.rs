@@ -3,8 +3,19 @@
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// Takes `sslrootcert` out of the address of a database or broker, because no client library knows
+/// it. Returns the rest and the file. As in libpq, the value `system` names no file.
+pub fn extract_root_cert(address: &str) -> (String, Option<PathBuf>) {
+    let Some((base, query)) = address.split_once('?') else { return (address.to_owned(), None) };
+    let (own, rest): (Vec<_>, Vec<_>) =
+        query.split('&').partition(|it| it.starts_with("sslrootcert="));
+    let file = own.last().and_then(|it| it.split_once('=')).map(|(_, file)| file);
+    let rest = if rest.is_empty() { base.to_owned() } else { format!("{base}?{}", rest.join("&")) };
+    (rest, file.filter(|file| *file != "system").map(PathBuf::from))
+}
 
 /// Returns the settings of clients. They trust the certificate authorities in the PEM file
 /// `authority`, or else those of this machine.
