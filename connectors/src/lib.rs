@@ -4,11 +4,13 @@
 //! * [`payments`]: Stripe, and services with the same API.
 //! * [`notifications`]: APNs, FCM, web push, SMS and mail.
 //! * [`events`]: NATS, Kafka, PostgreSQL and webhooks.
+//! * [`archive`]: PostgreSQL, to which old records move.
 //! * [`sos`]: dispatch centres.
 //! * [`map`]: Photon, which finds places.
 //! * [`http_client`]: the one way to call such a service over HTTP.
 //! * [`postgres`] and [`tls`]: the connections that several clients share.
 
+pub mod archive;
 pub mod events;
 pub mod http_client;
 pub mod map;

@@ -52,6 +52,7 @@ async fn nonsense_is_refused_with_status_2_and_a_sentence_before_a_port_is_bound
         ("--single --set policy.app_versions_min=[50]", "expected a string"),
         ("--single --set policy.speed_cms=-1", "policy.speed_cms"),
         ("--single --set sinks=[{name=\"bus\"}]", "sinks[0]: missing field `kind`"),
+        ("--single --set archive.address=db.example.com", "archive: address must begin"),
         ("--config /nowhere.toml", "cannot read /nowhere.toml"),
         ("--single --in-flight-max 0", "--in-flight-max"),
         ("--single --log =,=", "--log"),

@@ -46,6 +46,7 @@ mod takeover;
 #[cfg(feature = "slow-tests")]
 #[path = "."]
 mod slow {
+    mod archive_database;
     mod bad_wire;
     mod bench;
     mod browsers;

@@ -187,7 +187,7 @@ fn the_policy_and_the_tariff_name_every_value_with_its_default() {
 
 /// The tables that are written by hand: page, heading, source file, and the structs in it whose
 /// fields need a row there.
-const STRUCTS: [(&str, &str, &str, &[&str]); 14] = {
+const STRUCTS: [(&str, &str, &str, &[&str]); 15] = {
     const CHANNELS: &str = "connectors/src/notifications/settings.rs";
     const EMERGENCIES: &str = "node/emergency/src/settings.rs";
     const PAGE: &str = "configuration.md";
@@ -200,6 +200,7 @@ const STRUCTS: [(&str, &str, &str, &[&str]); 14] = {
         (PAGE, "channels.sms", CHANNELS, &["SmsSettings", "SmsBookings"]),
         (PAGE, "channels.mail", CHANNELS, &["MailSettings"]),
         (PAGE, "sinks", "node/src/events/settings.rs", &["SinkEntry"]),
+        (PAGE, "archive", "node/src/config/archive.rs", &["ArchiveTable"]),
         (PAGE, "emergencies", EMERGENCIES, &["EmergencyTable", "EmergencyNumbers"]),
         (PAGE, "emergencies.centres", EMERGENCIES, &["CentreEntry"]),
         (PAGE, "emergencies.tiers", EMERGENCIES, &["PersonEntry"]),

@@ -3,6 +3,7 @@
 //! No other code checks the resulting [`Config`] again. The tables that can change while the node
 //! runs stay in [`Settings`], and `startup` checks them at the start and at each reload.
 
+mod archive;
 mod args;
 mod cluster_keys;
 mod environment;
@@ -17,6 +18,7 @@ mod source;
 mod splits;
 mod traces;
 
+pub(crate) use archive::ArchiveSettings;
 pub use cluster_keys::ClusterKeys;
 pub use environment::lenient;
 pub use limits::Limits;

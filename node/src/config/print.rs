@@ -14,7 +14,7 @@ const COLUMNS: usize = 100;
 
 const TABLES_HELP: &str = "The tables are [[payments]] (docs/guides/operators/payments.md), [channels] \
     (docs/guides/operators/notifications.md), [[sinks]] (docs/guides/operators/events.md), [emergencies] (docs/guides/operators/emergencies.md), \
-    [map] and [geocoder] (docs/guides/operators/map.md), and \
+    [archive] (docs/guides/operators/archive.md), [map] and [geocoder] (docs/guides/operators/map.md), and \
     [policy] (docs/reference/policy.md). In them, { file = \"PATH\" } stands for the text of a file, and \
     { json_file = \"PATH\" } for the JSON in it.";
 

@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 use toml::de::{DeTable, DeValue};
 
 /// The settings that are TOML tables and have no flag.
-pub(super) const TABLES: [&str; 7] =
-    ["payments", "channels", "sinks", "emergencies", "map", "geocoder", "policy"];
+pub(super) const TABLES: [&str; 8] =
+    ["payments", "channels", "sinks", "archive", "emergencies", "map", "geocoder", "policy"];
 /// The tables that a reload does not read again.
 const RESTART_ONLY_TABLES: [&str; 3] = ["map", "geocoder", "policy"];
 /// What `--print-config` shows in the place of a secret.

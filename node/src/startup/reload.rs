@@ -5,11 +5,12 @@
 //! theirs.
 
 use super::StartError;
-use crate::config::{Args, Config, ConfigError, Settings};
+use crate::config::{ArchiveSettings, Args, Config, ConfigError, Settings};
 use crate::events::Sinks;
 use crate::phone_backup::SealKeys;
 use crate::storage_keys;
 use crate::telemetry::metrics::Metrics;
+use connectors::archive::PostgresArchive;
 use connectors::events::ConfiguredSink;
 use connectors::notifications::Channels;
 use connectors::payments::Providers;
@@ -19,6 +20,7 @@ use forwarding::random::SeededRandom;
 use http_server::auth::{KeySetError, Verifier};
 use http_server::tls::Tls;
 use ledger::StorageKeys;
+use ledger::replicated::OffloadSettings;
 use proto::units::Clock;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -50,6 +52,15 @@ pub(super) struct Reloadable {
     pub(super) providers: Arc<Providers>,
     pub(super) channels: Arc<Channels>,
     pub(super) sinks: Arc<Sinks>,
+    archive: Option<ConfiguredArchive>,
+}
+
+/// The archive database that the configuration had at the start. A reload changes only its address
+/// and its credentials.
+#[derive(Clone)]
+struct ConfiguredArchive {
+    database: Arc<PostgresArchive>,
+    local_ms: u64,
 }
 
 fn bad_storage_keys(error: KeySetError) -> StartError {
@@ -77,6 +88,10 @@ impl Reloadable {
             Arc::clone(clock),
             Arc::clone(metrics),
         );
+        let archive = ArchiveSettings::read(&config.settings)?.map(|it| ConfiguredArchive {
+            database: Arc::new(PostgresArchive::new(it.server, config.region, Arc::clone(clock))),
+            local_ms: it.local_ms,
+        });
         let parts = Self {
             config: Arc::clone(config),
             metrics: Arc::clone(metrics),
@@ -90,10 +105,17 @@ impl Reloadable {
             providers: Arc::new(Providers::new(Arc::clone(clock))),
             channels: Arc::new(Channels::new(Arc::clone(clock))),
             sinks: Arc::new(Sinks::new(more_sinks, Arc::clone(clock))),
+            archive,
         };
         let (changes, emergencies) = parts.prepare_tables(&config.settings)?;
         changes.into_iter().for_each(|change| change());
         Ok((parts, emergencies))
+    }
+
+    /// Returns the settings of tiered storage, if the configuration has an archive database.
+    pub(super) fn offload_settings(&self, rng: &Arc<SeededRandom>) -> Option<OffloadSettings> {
+        let ConfiguredArchive { database, local_ms } = self.archive.clone()?;
+        Some(OffloadSettings { database, local_ms, rng: Arc::<SeededRandom>::clone(rng) })
     }
 
     /// Reads the keys and the certificate.
@@ -141,7 +163,17 @@ impl Reloadable {
         let new = args.clone().into_config()?;
         let keys = self.prepare_keys()?;
         let (tables, emergencies) = self.prepare_tables(&new.settings)?;
+        let archive = ArchiveSettings::read(&new.settings)?;
         keys.into_iter().chain(tables).for_each(|change| change());
+        let mut settings = self.config.settings.needs_restart(&new.settings);
+        match (&self.archive, archive) {
+            (Some(used), Some(ArchiveSettings { server, local_ms })) => {
+                used.database.set_server(server);
+                settings.extend((local_ms != used.local_ms).then_some("archive.local_days"));
+            }
+            (Some(_), None) | (None, Some(_)) => settings.push("archive"),
+            (None, None) => {}
+        }
         sos.set_settings(emergencies);
         tracing::info!(
             payments = ?self.providers.names(),
@@ -149,7 +181,6 @@ impl Reloadable {
             sinks = ?self.sinks.names(),
             "reloaded the configuration"
         );
-        let settings = self.config.settings.needs_restart(&new.settings);
         if !settings.is_empty() {
             tracing::warn!(?settings, "some changed settings apply only after a restart");
         }

@@ -59,9 +59,8 @@ pub(super) async fn start(
     environment: NodeDeps,
     hangups: Option<ReloadSignal>,
 ) -> Result<Node, StartError> {
-    let NodeDeps { net, clock, rng, mut storage, threads, channel, sinks, monitor, .. } =
-        environment;
-    let NodeDeps { provider, panic_injector, region_transport, archive, .. } = environment;
+    let NodeDeps { net, clock, rng, mut storage, threads, channel, sinks, .. } = environment;
+    let NodeDeps { provider, panic_injector, region_transport, archive, monitor, .. } = environment;
     let overrides = Overrides { provider, panic_injector, region_transport };
     let config = Arc::new(config);
     let data_dir = matches!(storage, Storage::Directory).then(|| config.data_dir.clone());
@@ -137,7 +136,7 @@ pub(super) async fn start(
         joined = join::join(threads, config, deps) => joined?,
         never = Box::pin(listeners.clients.serve_temporarily(meanwhile)) => match never {},
     };
-    if let Some(archive) = archive {
+    if let Some(archive) = archive.or_else(|| files.reloadable.offload_settings(rng)) {
         joined.ledger.start_offloading(archive);
     }
     let peer = joined.peer;

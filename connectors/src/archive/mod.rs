@@ -1,0 +1,184 @@
+//! The archive database in PostgreSQL. [`proto::archive`] has the contract, and `tables.sql` the
+//! schema.
+//!
+//! Each call is one transaction, which first checks the schema version and the region. A node
+//! remembers nothing about the database, so it can be replaced or restored while the node runs.
+//!
+//! Only an adoption creates the tables. A cluster that has evicted records does not adopt an empty
+//! database by itself, so that database stays empty for the operator's `pg_restore`.
+
+mod sql;
+mod transaction;
+
+use crate::postgres::{Pool, PostgresError, Server, Session};
+use parking_lot::Mutex;
+use proto::archive::{
+    Adoption, ArchiveDatabase, ArchiveError, Call, Owner, Row, SegmentRef, Series, SeriesStatus,
+    Upload, UploadCursor,
+};
+use proto::machine::Class;
+use proto::units::Clock;
+use proto::{MonoMs, RegionId, WallMs};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use transaction::{Access, Appended, Transaction};
+
+/// With the one for uploads, a node has five connections. By default, a server accepts 100 in all.
+const READ_CONNECTIONS_MAX: usize = 4;
+/// A node uploads one segment at a time.
+const UPLOAD_CONNECTIONS_MAX: usize = 1;
+/// After these times a connection is closed. They are longer than the server's own time limits, and
+/// leave room for a slow handshake.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(18);
+/// The time between a failed drop of a table and the next attempt, in milliseconds. During a dump
+/// each attempt holds up reads, and all series expire at about the same time.
+const DROP_RETRY_INTERVAL_MS: u64 = 60_000;
+
+/// An archive database. It connects at the first call.
+pub struct PostgresArchive {
+    region: RegionId,
+    clock: Arc<dyn Clock>,
+    pools: Mutex<Pools>,
+    drop_failed_at: Mutex<BTreeMap<Class, MonoMs>>,
+}
+
+/// Reads and uploads share no connection, so that neither can starve the other.
+struct Pools {
+    reads: Arc<Pool>,
+    uploads: Arc<Pool>,
+}
+
+impl Pools {
+    fn new(server: Server, clock: &Arc<dyn Clock>) -> Self {
+        Self {
+            reads: Pool::new(server.clone(), READ_CONNECTIONS_MAX, READ_TIMEOUT, Arc::clone(clock)),
+            uploads: Pool::new(server, UPLOAD_CONNECTIONS_MAX, UPLOAD_TIMEOUT, Arc::clone(clock)),
+        }
+    }
+}
+
+impl fmt::Debug for PostgresArchive {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PostgresArchive").field("region", &self.region).finish_non_exhaustive()
+    }
+}
+
+impl PostgresArchive {
+    pub fn new(server: Server, region: RegionId, clock: Arc<dyn Clock>) -> Self {
+        let pools = Mutex::new(Pools::new(server, &clock));
+        Self { region, clock, pools, drop_failed_at: Mutex::default() }
+    }
+
+    /// Changes the address and the credentials. Calls in progress finish on their old connections.
+    pub fn set_server(&self, server: Server) {
+        *self.pools.lock() = Pools::new(server, &self.clock);
+    }
+
+    fn reads(&self) -> Arc<Pool> {
+        Arc::clone(&self.pools.lock().reads)
+    }
+
+    fn uploads(&self) -> Arc<Pool> {
+        Arc::clone(&self.pools.lock().uploads)
+    }
+
+    /// Runs `work` in a transaction.
+    async fn run<T, F>(
+        &self,
+        pool: Arc<Pool>,
+        access: Access,
+        work: impl FnOnce(Transaction) -> F + Send + 'static,
+    ) -> Result<T, ArchiveError>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, PostgresError>> + Send + 'static,
+    {
+        let region = self.region;
+        let call = pool.run(move |Session { client, .. }| async move {
+            let transaction = Transaction::begin(Arc::clone(&client), access, region).await?;
+            let result = work(transaction).await?;
+            client.batch_execute("COMMIT").await?;
+            Ok(result)
+        });
+        call.await.map_err(|error| ArchiveError::Failed(error.0))
+    }
+
+    /// Drops the table of a period to which no segment refers. A failure only delays that.
+    async fn drop_unused_period(&self, series: Series) {
+        let failed_at = self.drop_failed_at.lock().get(&series.class).copied();
+        if failed_at.is_some_and(|at| self.clock.mono().since(at) < DROP_RETRY_INTERVAL_MS) {
+            return;
+        }
+        let dropped =
+            self.run(self.uploads(), Access::Exclusive, move |it| it.drop_unused_period(series));
+        if let Err(error) = dropped.await {
+            self.drop_failed_at.lock().insert(series.class, self.clock.mono());
+            let class = series.class.as_str();
+            tracing::warn!(class, %error, "failed to drop an old archive table, retrying later");
+        }
+    }
+}
+
+impl ArchiveDatabase for PostgresArchive {
+    fn status(&self, series: Series, stored_until: WallMs) -> Call<'_, SeriesStatus> {
+        Box::pin(self.run(self.uploads(), Access::Read, move |it| it.status(series, stored_until)))
+    }
+
+    fn adopt(&self, cluster: u64, terms: Adoption) -> Call<'_, ()> {
+        let region = self.region;
+        let adopt = move |it: Transaction| it.adopt(region, cluster, terms);
+        Box::pin(self.run(self.uploads(), Access::Exclusive, adopt))
+    }
+
+    fn reset(&self, series: Series, owner: Owner, watermark: Option<SegmentRef>) -> Call<'_, ()> {
+        Box::pin(async move {
+            let reset = move |it: Transaction| it.reset(series, owner, watermark);
+            self.run(self.uploads(), Access::Write(series), reset).await?
+        })
+    }
+
+    fn append(&self, series: Series, expected: UploadCursor, upload: Upload) -> Call<'_, bool> {
+        Box::pin(async move {
+            let append = move |it: Transaction| it.append(series, expected, upload);
+            let mut appended = self.run(self.uploads(), Access::Write(series), append).await?;
+            if let Appended::NeedsTable(upload) = appended {
+                let append = move |it: Transaction| it.append(series, expected, upload);
+                appended = self.run(self.uploads(), Access::Exclusive, append).await?;
+            }
+            Ok(matches!(appended, Appended::Stored))
+        })
+    }
+
+    fn expire(&self, series: Series, owner: Owner, sealed_before: WallMs) -> Call<'_, ()> {
+        Box::pin(async move {
+            let expire = move |it: Transaction| it.expire(series, owner, sealed_before);
+            if self.run(self.uploads(), Access::Write(series), expire).await? {
+                self.drop_unused_period(series).await;
+            }
+            Ok(())
+        })
+    }
+
+    fn get(&self, series: Series, watermark: SegmentRef, keys: Vec<Vec<u8>>) -> Call<'_, Vec<Row>> {
+        Box::pin(async move {
+            self.run(self.reads(), Access::Read, move |it| it.get(series, watermark, keys)).await?
+        })
+    }
+
+    fn scan_back(
+        &self,
+        series: Series,
+        watermark: SegmentRef,
+        first: Vec<u8>,
+        end: Option<Vec<u8>>,
+        max: usize,
+    ) -> Call<'_, Vec<Row>> {
+        Box::pin(async move {
+            let scan = move |it: Transaction| it.scan_back(series, watermark, first, end, max);
+            self.run(self.reads(), Access::Read, scan).await?
+        })
+    }
+}
