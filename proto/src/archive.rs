@@ -142,8 +142,7 @@ pub trait ArchiveDatabase: fmt::Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// [`ArchiveError::WatermarkMissing`] if the watermark is no current segment, so that a row is
-    /// never wrongly reported as absent. If the series has expired up to its number, there are no
-    /// rows instead.
+    /// never wrongly reported as absent. It is no error if the series has expired up to its number.
     fn get(&self, series: Series, watermark: SegmentRef, keys: Vec<Vec<u8>>) -> Call<'_, Vec<Row>>;
 
     /// Like [`Self::get`], for the `max` greatest keys from `first` on that are less than `end`.

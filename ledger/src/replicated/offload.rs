@@ -78,7 +78,7 @@ impl From<ArchiveError> for OffloadProblem {
 pub struct OffloadStatus {
     pub problem: Option<OffloadProblem>,
     /// The series that this node has not compared with the database since it began to lead them, or
-    /// since it adopted the database.
+    /// since it adopted the database. Their backlog is not counted.
     pub unchecked_series: usize,
     /// The segments that wait for their upload. If the database has not responded yet, or belongs
     /// to another cluster, those are all that were not evicted.
@@ -150,7 +150,7 @@ impl Evicted {
 }
 
 impl Replicated {
-    /// Makes the database the owner's again, after a restore of either side. The leaders then reset
+    /// Makes this cluster the database's owner, after a restore of either. The leaders then reset
     /// their cursors, which [`Self::offload_status`] shows. Can be called on any node.
     ///
     /// # Errors

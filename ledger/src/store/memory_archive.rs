@@ -239,9 +239,8 @@ impl ArchiveDatabase for MemoryArchive {
             let last = stored.current().rfind(|(_, it)| is_old(it));
             let upto = last.map_or(0, |(_, it)| it.reference.number);
             stored.expired = stored.expired.max(upto);
-            let stays = |it: &StoredSegment| match it.is_current {
-                true => it.reference.number > upto,
-                false => !is_old(it),
+            let stays = |it: &StoredSegment| {
+                if it.is_current { it.reference.number > upto } else { !is_old(it) }
             };
             stored.segments.retain(|_, segment| stays(segment));
             Ok(())

@@ -4,8 +4,14 @@
 //! This measures a ride on disk, and leaves a data directory for `hansom node --single`:
 //! `HANSOM_RIDES=100000 HANSOM_DIR=/tmp/rides cargo test --release -p node --test it -- --nocapture
 //! takes_at_most`. With `HANSOM_TRAIL_S=0`, rides have no trail, as after its expiry.
+//! `HANSOM_RIDES_PER_DAY` is 5,000 by default. With the address of an empty PostgreSQL database in
+//! `HANSOM_ARCHIVE`, rides move there after one day.
+
+mod unhurried;
 
 use crate::support::ManualWallClock;
+use connectors::archive::PostgresArchive;
+use connectors::postgres::Server;
 use domain::machine::Machine;
 use forwarding::random::SeededRandom;
 use futures_util::future::join_all;
@@ -27,12 +33,14 @@ use proto::record::rides::trip::Ended;
 use proto::record::{Ban, Key, TripState};
 use proto::units::Clock;
 use proto::{
-    BookingId, Code, DriverId, GroupId, NodeId, OfferId, Point, RiderId, TripId, WallMs, codec,
+    BookingId, Code, DriverId, GroupId, NodeId, OfferId, Point, RegionId, RiderId, TripId, WallMs,
+    codec,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use unhurried::Unhurried;
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -399,32 +407,40 @@ fn used_bytes(path: &Path) -> u64 {
 /// `docs/results/storage.md`. In a small run they would mostly be journals, whose size is fixed.
 #[tokio::test(start_paused = true)]
 async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
-    const RIDES_PER_DAY: u64 = 5_000;
-    let rides = std::env::var("HANSOM_RIDES").map_or(400, |rides| rides.parse::<u64>().unwrap());
-    let trail_s = std::env::var("HANSOM_TRAIL_S").map_or(15 * 60, |it| it.parse().unwrap());
+    let number = |name, default: u64| std::env::var(name).map_or(default, |it| it.parse().unwrap());
+    let (rides, trail_s) = (number("HANSOM_RIDES", 400), number("HANSOM_TRAIL_S", 15 * 60));
+    let rides_per_day = number("HANSOM_RIDES_PER_DAY", 5_000);
     let temporary = tempfile::tempdir().unwrap();
     let dir = std::env::var_os("HANSOM_DIR").map_or(temporary.path().to_owned(), PathBuf::from);
     let keys = StorageKeys::default();
     let stores = ["log", "snapshots"]
         .map(|it| Encrypted::open_directory(&dir.join(it), DISK, &keys).unwrap());
     let index_store = Arc::new(SledIndex::open(&dir.join("pages")).unwrap());
-    let days = rides.div_ceil(RIDES_PER_DAY);
+    let days = rides.div_ceil(rides_per_day);
     let index = Arc::clone(&index_store) as Arc<dyn IndexStore>;
     let solo = SingleNodeLedger::open(stores, index, DAY_MS / 2, days + 3).await;
+    if let Ok(address) = std::env::var("HANSOM_ARCHIVE") {
+        let server = Server::parse(&address, None).unwrap();
+        let database = PostgresArchive::new(server, RegionId::FIRST, solo.clock.clone());
+        solo.offload_to(Arc::new(Unhurried(database)));
+    }
     let mut pairs = Vec::new();
-    for n in 0..(rides / 8).min(10_000) {
+    for n in 0..(rides / 8).min(2 * rides_per_day) {
         pairs.push(solo.register(&format!("Ada Example {n}")).await);
     }
     let address = "1234 Example Avenue, Springfield, IL 62701";
     let mut batches = pairs.chunks(250).cycle();
     let mut done = 0;
     for day in 1..=days {
-        while done < rides.min(day * RIDES_PER_DAY) {
+        while done < rides.min(day * rides_per_day) {
             let batch = batches.next().unwrap().iter();
             done += join_all(batch.map(|it| solo.ride(*it, address, trail_s))).await.len() as u64;
         }
         solo.pass(DAY_MS).await;
-        println!("{done} of {rides} rides");
+        let files = ["log", "snapshots", "pages"].map(|it| used_bytes(&dir.join(it)) >> 20);
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let memory = status.lines().find(|line| line.starts_with("RssAnon")).unwrap_or_default();
+        println!("day {day}: {done} rides; {files:?} MiB in log, snapshots and pages; {memory}");
     }
     solo.pass(DAY_MS).await;
     solo.ledger.take_snapshot(GROUP).await.unwrap();
@@ -437,5 +453,6 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     println!(
         "bytes of a ride: {parts:?} in records, trail and index; {files:?} in log, snapshots and pages"
     );
-    assert!(parts[1] >= 4 * trail_s && parts.iter().sum::<u64>() <= 10_000, "{parts:?}");
+    let has_trails = parts[1] >= 4 * trail_s || solo.ledger.offload_status().is_some();
+    assert!(has_trails && parts.iter().sum::<u64>() <= 10_000, "{parts:?}");
 }

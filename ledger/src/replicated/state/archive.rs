@@ -62,7 +62,7 @@ pub(crate) struct Manifest {
     /// Since when the oldest record of each class has waited for a segment.
     pub(crate) waiting_since: BTreeMap<Class, WallMs>,
     /// Needs feature level 3.
-    pub(crate) offloaded: Option<Offloaded>,
+    pub(crate) offloaded: Option<Box<Offloaded>>,
 }
 
 /// The records of one class that are in no segment yet.
@@ -374,7 +374,7 @@ impl Archive {
 
     pub(crate) fn manifest(&self) -> Manifest {
         let waiting_since = self.recent.iter().map(|(class, it)| (*class, it.since)).collect();
-        let offloaded = self.offloaded.as_deref().cloned();
+        let offloaded = self.offloaded.as_deref().cloned().map(Box::new);
         Manifest { last: self.last, digest: self.digest, waiting_since, offloaded }
     }
 }
@@ -385,7 +385,7 @@ impl From<&Manifest> for Archive {
         let waiting =
             |since: &WallMs| UnsealedRecords { since: *since, ..UnsealedRecords::default() };
         let recent = waiting_since.iter().map(|(class, since)| (*class, waiting(since))).collect();
-        let offloaded = offloaded.clone().map(Arc::new);
+        let offloaded = offloaded.clone().map(Arc::from);
         Self { recent, last: *last, digest: *digest, offloaded, ..Self::default() }
     }
 }

@@ -287,11 +287,11 @@ impl Turn<'_> {
     ) -> Result<T, Interrupted> {
         debug_assert_eq!(id.track, Track::Records(self.series.class));
         let group = self.series.group;
-        let unreadable = || match self.store.archive().segments().contains_key(&id) {
-            true => {
-                OffloadProblem::Failed(format!("the segment {id} of {group} is damaged")).into()
+        let unreadable = || {
+            if !self.store.archive().segments().contains_key(&id) {
+                return Interrupted::Raced;
             }
-            false => Interrupted::Raced,
+            OffloadProblem::Failed(format!("the segment {id} of {group} is damaged")).into()
         };
         let bytes = match archive.unsaved_segment(id) {
             Some(sealed) => sealed.to_bytes(),
