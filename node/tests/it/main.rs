@@ -4,6 +4,7 @@
 
 mod advice;
 mod apps;
+mod archive;
 mod archive_operations;
 mod bad_input;
 mod barriers;

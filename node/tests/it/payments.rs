@@ -13,6 +13,7 @@ use proto::record::payments::{Card, Failure, RefundState, Returned};
 use proto::rpc::Challenge;
 use proto::{PaymentId, RiderId};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use testkit::{Client, Response, booking_body, text, until};
 
@@ -20,7 +21,7 @@ const PICKUP: (f64, f64) = (40.7501, -73.98);
 
 /// A payment service. It loses the response to its first charge.
 #[derive(Default)]
-struct FakeProvider(Mutex<ProviderState>);
+pub(crate) struct FakeProvider(Mutex<ProviderState>);
 
 #[derive(Default)]
 struct ProviderState {
@@ -32,6 +33,10 @@ struct ProviderState {
     charges: Vec<u64>,
     /// The number and the amount of each refund.
     refunds: Vec<(u16, u64)>,
+    /// What has gone back to the payer of each payment intent.
+    returned: BTreeMap<String, Returned>,
+    /// Whether the first charge gets its response too.
+    is_reliable: bool,
     /// Whether cards are declined.
     declines: bool,
     /// Whether the payer must authenticate.
@@ -49,6 +54,16 @@ fn now<'a, T: Send + 'a>(result: Result<T, ProviderError>) -> ProviderFuture<'a,
 }
 
 impl FakeProvider {
+    /// Returns a service that loses no response.
+    pub(crate) fn reliable() -> Self {
+        Self(Mutex::new(ProviderState { is_reliable: true, ..ProviderState::default() }))
+    }
+
+    /// Lets the payer of a payment intent dispute an amount with their bank.
+    pub(crate) fn dispute(&self, intent: String, minor: u64) {
+        self.0.lock().returned.entry(intent).or_default().disputed_minor = minor;
+    }
+
     fn intent(&self, of: IntentRef) -> Result<Intent, ProviderError> {
         let number: usize = of.intent.parse().unwrap();
         Ok(Intent { reference: of.intent, state: self.0.lock().intents[number].1.clone() })
@@ -79,7 +94,7 @@ impl FakeProvider {
             *state = IntentState::Succeeded;
             let minor = *minor;
             accounts.charges.push(minor);
-            if accounts.charges.len() == 1 {
+            if accounts.charges.len() == 1 && !accounts.is_reliable {
                 return Err(ProviderError::Lost("the first response".to_owned()));
             }
         }
@@ -126,6 +141,7 @@ impl Provider for FakeProvider {
             return now(Err(ProviderError::Refused("no refunds".to_owned())));
         }
         accounts.refunds.push((new.number, new.minor));
+        accounts.returned.entry(new.intent.intent).or_default().refunded_minor += new.minor;
         now(Ok(RefundState::Refunded))
     }
     fn look_up_refund(
@@ -137,9 +153,8 @@ impl Provider for FakeProvider {
         let is_known = self.0.lock().refunds.iter().any(|(known, _)| *known == number);
         now(Ok(is_known.then_some(RefundState::Refunded)))
     }
-    fn returned(&self, _: IntentRef) -> ProviderFuture<'_, Returned> {
-        let refunded_minor = self.0.lock().refunds.iter().map(|(_, minor)| minor).sum();
-        now(Ok(Returned { refunded_minor, disputed_minor: 0 }))
+    fn returned(&self, of: IntentRef) -> ProviderFuture<'_, Returned> {
+        now(Ok(self.0.lock().returned.get(&of.intent).copied().unwrap_or_default()))
     }
     fn payment_of(&self, _: IntentRef) -> ProviderFuture<'_, Option<PaymentId>> {
         now(Ok(None))
