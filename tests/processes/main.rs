@@ -47,6 +47,7 @@ mod takeover;
 #[path = "."]
 mod slow {
     mod archive_database;
+    mod archive_faults;
     mod bad_wire;
     mod bench;
     mod browsers;

@@ -20,6 +20,7 @@
 //! times. Events and the responses to idempotency keys are in them, but expire after a day, so none
 //! is requested. `proto/fixtures` has the bytes of all these.
 
+mod archive;
 mod write;
 
 use crate::support::commands::run;
@@ -78,7 +79,9 @@ impl Release {
     }
 
     async fn token(&self) -> String {
-        self.hansom(&["token", "mint", "--role=operator", "--keys", &self.file(KEYS)]).await
+        // It must outlast the eight days that the test with an archive database skips.
+        let keys = self.file(KEYS);
+        self.hansom(&["token", "mint", "--role=operator", "--hours=220", "--keys", &keys]).await
     }
 
     /// Prepares nodes with the keys, for an operator's requests. Only node 1 encrypts its disk.
@@ -86,7 +89,8 @@ impl Release {
         let flag = |purpose| format!("--{purpose}-keys={}", self.file(KEYS));
         let keys = ["auth", "seal", "cluster"].map(flag);
         // One partition has all records, so that one snapshot covers them.
-        let flags = [&keys.each_ref().map(String::as_str), &["--partitions=1"][..], more].concat();
+        let common = ["--partitions=1", "--token-hours-max=240"];
+        let flags = [&keys.each_ref().map(String::as_str), &common[..], more].concat();
 
         let bearer = format!("Bearer {}", self.token().await).parse().unwrap();
         let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer)]);
@@ -103,19 +107,27 @@ impl Release {
         assert!(tar.status().unwrap().success(), "{tar:?}");
     }
 
-    async fn is_served(&self) {
-        let mut expected: Expected =
-            serde_json::from_slice(&fs::read(self.file(EXPECTED)).unwrap()).unwrap();
-        let unpacked = tempfile::tempdir().unwrap();
-        self.tar(unpacked.path(), &["-x", "--no-same-owner"]);
+    fn expected(&self) -> Expected {
+        serde_json::from_slice(&fs::read(self.file(EXPECTED)).unwrap()).unwrap()
+    }
 
-        let mut cluster = self.cluster(3, &[]).await;
+    /// Unpacks the data into a folder, and starts three nodes on its directories.
+    async fn start(&self, unpacked: &Path, flags: &[&str]) -> Cluster {
+        self.tar(unpacked, &["-x", "--no-same-owner"]);
+        let mut cluster = self.cluster(3, flags).await;
         for node in 1..=3 {
-            fs::rename(unpacked.path().join(node.to_string()), cluster.data(node)).unwrap();
+            fs::rename(unpacked.join(node.to_string()), cluster.data(node)).unwrap();
             cluster.spawn(node);
         }
         // A node that had set its directory aside as damaged would have another id here.
         cluster.wait_until_converged().await;
+        cluster
+    }
+
+    async fn is_served(&self) {
+        let mut expected = self.expected();
+        let unpacked = tempfile::tempdir().unwrap();
+        let cluster = self.start(unpacked.path(), &[]).await;
         assert_serves(&cluster, &expected).await;
         cluster.wait_for_equal_replicas().await;
         drop(cluster);
@@ -155,14 +167,18 @@ fn differences(given: &Value, stored: &Value, at: &str) -> Vec<String> {
     }
 }
 
-/// Checks the responses, finishes the trip under way, and drives its rider once more.
-async fn assert_serves(cluster: &Cluster, expected: &Expected) {
-    let Expected { trip, rider, driver, devices, responses } = expected;
+async fn assert_responses(cluster: &Cluster, responses: &BTreeMap<String, Value>) {
     let mut wrong = Vec::new();
     for (path, stored) in responses {
         wrong.extend(differences(&cluster.get(cluster.any(), path).await.json, stored, path));
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Checks the responses, finishes the trip under way, and drives its rider once more.
+async fn assert_serves(cluster: &Cluster, expected: &Expected) {
+    let Expected { trip, rider, driver, devices, responses } = expected;
+    assert_responses(cluster, responses).await;
     for device in devices {
         cluster.post("/v1/tokens", Caller::Nobody, device).await.expect(201);
     }

@@ -3,7 +3,7 @@
 
 use super::{EXPECTED, Expected, KEYS, Release, VERSION};
 use crate::support::emulator::Emulator;
-use crate::support::nodes::{Cluster, table_from};
+use crate::support::nodes::{Cluster, DAY_MS, table_from};
 use crate::support::people::Caller;
 use domain::rides::history::ENDED_BOOKINGS_MAX;
 use jiff::Timestamp;
@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use std::fs;
 use testkit::{LatLng, SQUARE, booking_body, eventually, merged, north_of, now_ms};
 
-const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Fields that follow the date, or the position of a car, which is not stored.
 const VOLATILE_FIELDS: [&str; 4] =
     ["current_location", "eta_sec", "can_accept_bookings", "kyc_verified"];

@@ -1,5 +1,6 @@
 //! What the tests share beyond [`testkit`]. No module of tests imports another.
 
+pub(crate) mod archive;
 pub(crate) mod commands;
 pub(crate) mod emulator;
 pub(crate) mod events;

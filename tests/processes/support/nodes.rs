@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use testkit::{Client, Request, Response, eventually, free_address};
+use testkit::{Client, Request, Response, eventually, free_address, now_ms};
 
 /// The cluster key that all nodes of a test share.
 pub(crate) const SECRET: &str = "a secret of the process tests";
@@ -28,6 +28,8 @@ pub(crate) const PHONE: &str = "+49 30 555 0142";
 
 /// The binary of this build.
 pub(crate) const HANSOM: &str = env!("CARGO_BIN_EXE_hansom");
+
+pub(crate) const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Number of ids that are read to check that all data is served. It is enough to reach partitions
 /// of each node.
@@ -82,6 +84,18 @@ fn new_node(id: u64, directory: &Path) -> Node {
     Node::at(id.try_into().unwrap(), place, directory)
 }
 
+/// Sets the wall clock of a command ahead, with Debian's libfaketime.
+pub(crate) fn set_clock_ahead(command: &mut Command, days: u64) {
+    if days > 0 {
+        command
+            .env("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1")
+            .env("FAKETIME", format!("+{days}d"))
+            .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+            .env("FAKETIME_DISABLE_SHM", "1")
+            .env("NO_FAKE_STAT", "1");
+    }
+}
+
 /// Returns the flag that takes a table of the configuration from a JSON file.
 pub(crate) fn table_from(table: &str, file: impl AsRef<Path>) -> String {
     format!("--set={table}.json_file={}", file.as_ref().display())
@@ -110,6 +124,8 @@ pub(crate) struct Cluster {
     ended: BTreeSet<u64>,
     /// Whether the nodes keep their default instead of [`ELECTION_TIMEOUT_MS`].
     has_default_timers: bool,
+    /// How far the clocks of the nodes are ahead from their next start on, and those of the phones.
+    pub(crate) days_ahead: u64,
     directory: TempDir,
     _permit: ClusterPermit,
 }
@@ -195,6 +211,7 @@ impl Cluster {
             permit: Cell::new(0),
             ended: BTreeSet::new(),
             has_default_timers: false,
+            days_ahead: 0,
             directory,
             _permit: permit,
         }
@@ -267,6 +284,7 @@ impl Cluster {
         if !self.has_default_timers {
             command.env("HANSOM_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS);
         }
+        set_clock_ahead(&mut command, self.days_ahead);
         node.spawn(command, &self.plan).unwrap();
     }
 
@@ -434,7 +452,8 @@ impl Cluster {
 
     /// Returns a client of one node.
     pub(crate) fn at(&self, node: u64) -> Client {
-        Client::over(&self.client, self.http(node))
+        let ahead_ms = self.days_ahead * DAY_MS;
+        Client::over(&self.client, self.http(node)).with_clock(move || now_ms() + ahead_ms)
     }
 
     /// Creates a request to a node. `what` is method and path, such as `GET /healthz`.

@@ -34,6 +34,7 @@ pub(crate) fn has(program: &str, install: &str) -> bool {
 }
 
 pub(crate) const CURL: &str = "`apt install curl`";
+pub(crate) const FAKETIME: &str = "`apt install faketime`";
 pub(crate) const JQ: &str = "`apt install jq`";
 pub(crate) const KAFKA: &str = "`pip install confluent-kafka`";
 pub(crate) const MAIL_SERVER: &str = "`apt install python3-aiosmtpd`";
