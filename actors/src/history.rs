@@ -2,7 +2,6 @@
 //! database only if it may have the records, and the number of calls does not grow with them.
 
 use crate::store::{Record, Store, malformed, refusal};
-use domain::payments::payment::may_have_archived_refunds;
 use ledger::{Pair, Reach, Refused};
 use proto::code::{Code, Refusal};
 use proto::record::payments::{PastAdjustment, PaymentState};
@@ -17,7 +16,7 @@ use std::collections::BTreeMap;
 
 /// Maximum number of entries in one page, for any request. A full page of bookings with 64 offers
 /// each still fits into one RPC frame.
-const PAGE_SIZE_MAX: usize = 50;
+const PAGE_SIZE_MAX: u16 = 50;
 /// Maximum number of surge tables (a city's supply and demand in one minute) in one response.
 /// Together they take at most 720 KB.
 const SURGE_TABLES_MAX: u16 = 8;
@@ -98,14 +97,13 @@ impl Store {
         payments: &[Payment],
     ) -> Result<Vec<Option<Refunds>>, Refusal> {
         let (ledger, group) = (self.partitions.ledger(), self.partitions.group(slot));
-        // The log's time covers a clock of this node that is behind.
-        let now = self.env.clock.wall().max(ledger.applied_until(group).map_err(refusal)?.1);
-        let mut old_keys = Vec::new();
-        for payment in payments {
-            if payment.state == PaymentState::Paid && may_have_archived_refunds(payment, now) {
-                old_keys.push(Key::Refunds(payment.id));
-            }
-        }
+        // A payment is archived before its refunds, so it is also evicted before them.
+        let is_evicted = |payment: &&Payment| {
+            let key = Key::Payment(payment.id).to_bytes();
+            ledger.read_stale(group, &key) == Err(Refused::Offloaded)
+        };
+        let paid = payments.iter().filter(|payment| payment.state == PaymentState::Paid);
+        let old_keys = paid.filter(is_evicted).map(|payment| Key::Refunds(payment.id)).collect();
         let Records(old) = self.read_many(slot, old_keys).await?;
         let mut all = Vec::new();
         for payment in payments {
@@ -118,8 +116,8 @@ impl Store {
                 None => Ok(None),
             };
             all.push(match value {
-                // The key has the time of the trip, but this payment's refunds would be live. So a
-                // rider can pay last month's debt, and book again, without the database.
+                // The key has the time of the trip, but the refunds of a local payment are local.
+                // So a rider can pay last month's debt, and book again, without the database.
                 Err(Refused::Offloaded) => None,
                 value => decode(value.map_err(refusal)?.as_deref())?,
             });
@@ -135,25 +133,38 @@ impl Store {
         max: u16,
         reach: Reach,
     ) -> Result<Vec<Booking>, Refusal> {
-        let before = before.map(|before| Key::RiderBooking(rider, before));
-        let page = self.page(rider.slot(), Key::of_rider(rider), before, max, reach).await?;
-        self.read_or_refuse::<Rider>(Key::Rider(rider), Code::RiderNotFound).await?;
-        let mut keys = Vec::new();
-        for (key, _) in page {
-            let Ok(Key::RiderBooking(_, id)) = Key::from_bytes(&key) else {
-                return Err(malformed("not an entry of a rider's list"));
-            };
-            keys.push(Key::Booking(id));
-        }
-        if reach == Reach::Local {
-            // A booking may have been evicted since its entry was read.
-            return Ok(keys.into_iter().filter_map(|key| self.read_local(key)).collect());
-        }
-        let records = self.read_many(rider.slot(), keys.clone()).await?;
+        let mut before = before.map(|before| Key::RiderBooking(rider, before));
+        let mut wanted = max.min(PAGE_SIZE_MAX);
         let mut bookings = Vec::new();
-        for key in keys {
-            bookings.push(records.get(key)?.ok_or(Code::BookingNotFound)?);
+        // An entry can outlast its booking, which may be in the segment before: that one is evicted
+        // first, expires first, or was lost. A page that is not full would end the list.
+        while wanted > 0 {
+            let page = self.page(rider.slot(), Key::of_rider(rider), before, wanted, reach).await?;
+            let mut keys = Vec::new();
+            for (key, _) in &page {
+                let Ok(entry @ Key::RiderBooking(_, id)) = Key::from_bytes(key) else {
+                    return Err(malformed("not an entry of a rider's list"));
+                };
+                keys.push(Key::Booking(id));
+                before = Some(entry);
+            }
+            let is_last = page.len() < usize::from(wanted);
+            let records = match reach {
+                Reach::Local => None,
+                Reach::Between(..) => Some(self.read_many(rider.slot(), keys.clone()).await?),
+            };
+            for key in keys {
+                let read = records.as_ref().map(|records| records.get::<Booking>(key));
+                if let Some(booking) = read.unwrap_or_else(|| Ok(self.read_local(key)))? {
+                    bookings.push(booking);
+                    wanted -= 1;
+                }
+            }
+            if is_last {
+                break;
+            }
         }
+        self.read_or_refuse::<Rider>(Key::Rider(rider), Code::RiderNotFound).await?;
         Ok(bookings)
     }
 
@@ -218,7 +229,7 @@ impl Store {
         mut reach: Reach,
     ) -> Result<Vec<Pair>, Refusal> {
         let (ledger, group) = (self.partitions.ledger(), self.partitions.group(slot));
-        let max = usize::from(max).min(PAGE_SIZE_MAX);
+        let max = usize::from(max.min(PAGE_SIZE_MAX));
         let end = before.map(Key::to_bytes);
         if reach == Reach::ALL {
             // If the replica can fill the page, no record before its last one can be on it. So the

@@ -428,8 +428,8 @@ impl Payments {
         let records = self.store.read_many(request.slot, keys).await?;
         let mut bills = Vec::new();
         for id in request.trips {
-            let trip: Trip = records.get(Key::Trip(id))?.ok_or(Code::TripNotFound)?;
-            let Some(bill) = trip.bill else { continue };
+            let trip = records.get::<Trip>(Key::Trip(id))?;
+            let Some(bill) = trip.and_then(|trip| trip.bill) else { continue };
             // The office may have reduced the bill.
             let payment = records.get::<Payment>(Key::Payment(PaymentId::of(id)))?;
             bills.push((id, payment.map_or(bill.total_minor(), |payment| payment.total_minor)));

@@ -116,7 +116,7 @@ impl Reports {
         let mut billed = Vec::new();
         let mut keys = Vec::new();
         for key in trips {
-            let trip: Trip = records.get(key)?.ok_or(Code::TripNotFound)?;
+            let Some(trip) = records.get::<Trip>(key)? else { continue };
             let ended_at = trip.transitions.last().map(|last| last.at);
             if let Some((earned, at)) = domain::rides::trip::earned_amounts(&trip).zip(ended_at)
                 && days.first().is_some_and(|first| *first <= at)

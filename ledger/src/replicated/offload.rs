@@ -268,8 +268,9 @@ impl Replicated {
                 Bound::Included(_) | Bound::Unbounded => None,
             };
             // Rows of erased people take no place on the page, so one call may not fill it.
+            let mut count = max.min(SCAN_ROWS_MAX);
             loop {
-                let (from, to, count) = (prefix.clone(), end, max.min(SCAN_ROWS_MAX));
+                let (from, to) = (prefix.clone(), end);
                 let rows = self
                     .fetch(&evicted, |it| it.scan_back(series, evicted.watermark, from, to, count))
                     .await?;
@@ -283,6 +284,7 @@ impl Replicated {
                 if end.as_ref().is_none_or(|end| page.range(end.clone()..).count() >= max) {
                     break;
                 }
+                count = (count * 8).min(SCAN_ROWS_MAX);
             }
         }
         Ok(page.into_iter().rev().take(max).collect())

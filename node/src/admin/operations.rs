@@ -249,7 +249,7 @@ pub(crate) async fn adopt_archive(
     // Below that level nothing is uploaded, so an adoption would only stop the previous owner.
     app.cluster_info.require_level(Level::THIRD)?;
     if sent.value.accept_loss && app.cluster_info.ledger.offload_status().is_some() {
-        app.documents.record_archive_loss().await?;
+        app.documents.record_archive_loss(app.clock.wall()).await?;
     }
     let terms = if sent.value.accept_loss { Adoption::AcceptLoss } else { Adoption::TakeOver };
     match app.cluster_info.ledger.adopt_archive(terms).await {

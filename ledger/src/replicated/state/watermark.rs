@@ -58,7 +58,8 @@ impl DataKey {
     }
 
     /// Returns the name of a segment in the database. It depends on this key, because a cluster
-    /// that was restored from before the key existed has equal segments, but cannot read their rows.
+    /// that was restored from before the key existed has equal segments, but cannot read their
+    /// rows.
     pub(crate) fn segment_ref(&self, number: u64, segment: &Segment) -> SegmentRef {
         let mac = self.0.seal_deterministically(b"segment", &segment.digest.to_be_bytes());
         let digest = u64::from_be_bytes(*mac.first_chunk().expect("a salt has 24 bytes"));
