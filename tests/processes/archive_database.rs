@@ -327,7 +327,7 @@ async fn a_wrong_database_is_refused_and_a_restored_one_works_again() {
     for (address, credentials, says) in [
         (address.as_str(), "hansom:s3cret", "check `credentials`"),
         (address.as_str(), "guest:s3cret", "must own Hansom's tables"),
-        (address.replace("/postgres?", "/other?").as_str(), "guest:s3cret", "create the database"),
+        (address.replace("/postgres?", "/other?").as_str(), "guest:s3cret", "or restore the"),
         ("postgresql://127.0.0.1:1/postgres", "guest:s3cret", "check that the server runs"),
     ] {
         assert_refused(&client(address_and_login(address, credentials)), says).await;

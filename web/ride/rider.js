@@ -98,7 +98,7 @@ function withRecent(others) {
 /** Adds the older bookings, for their places and their payment method. Nothing waits for them. */
 const readOlder = background(
     async () => {
-        const { bookings } = await call('GET', me.path.join('/bookings', { limit: BOOKINGS }));
+        const { bookings } = await call('GET', url('/v1/riders/{id}/bookings', { id: me.id, limit: BOOKINGS }));
         rider.bookings = withRecent(bookings);
         olderBookings.isMissing = false;
         void remember('rider', rider);
@@ -116,7 +116,7 @@ const readOlder = background(
 export const readRider = background(async () => {
     const [record, { bookings }] = await Promise.all([
         call('GET', url('/v1/riders/{id}', { id: me.id })),
-        call('GET', me.path.join('/bookings', { limit: BOOKINGS, recent: true })),
+        call('GET', url('/v1/riders/{id}/bookings', { id: me.id, limit: BOOKINGS, recent: true })),
     ]);
     const ids = [...(record.unpaid_payment_ids ?? []), ...(record.waiting_payment_ids ?? [])];
     const unpaid = await Promise.all(ids.map(readPayment));

@@ -52,6 +52,12 @@ impl Client {
         let path = url_path!("/v1/riders/{}/bookings", rider);
         self.call(Request::read(path.query("cursor", cursor)).of(rider.slot()))
     }
+    /// Returns a rider's open and recent bookings, newest first and without their payments. It
+    /// never waits for the archive database.
+    pub fn recent_bookings(&self, rider: RiderId) -> Call<'_, BookingsPage> {
+        let path = url_path!("/v1/riders/{}/bookings", rider);
+        self.call(Request::read(path.query("recent", Some("true"))).of(rider.slot()))
+    }
     /// Cancels a booking. If it has a driver, this cancels its trip, which may cost a fee.
     /// Operators name no rider.
     pub fn cancel_booking(

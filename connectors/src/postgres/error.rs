@@ -11,7 +11,7 @@ const GRANT_RIGHTS: &str =
 const ADVICE: [(SqlState, &str); 6] = [
     (SqlState::INVALID_PASSWORD, CHECK_LOGIN),
     (SqlState::INVALID_AUTHORIZATION_SPECIFICATION, CHECK_LOGIN),
-    (SqlState::INVALID_CATALOG_NAME, "create the database, or correct `address`"),
+    (SqlState::INVALID_CATALOG_NAME, "correct `address`, or create or restore the database"),
     (SqlState::INSUFFICIENT_PRIVILEGE, GRANT_RIGHTS),
     (SqlState::INVALID_SCHEMA_NAME, GRANT_RIGHTS),
     (SqlState::TOO_MANY_CONNECTIONS, "raise the server's max_connections"),
@@ -28,11 +28,13 @@ impl PostgresError {
         if error.as_db_error().is_some() {
             return error.into();
         }
-        Self(format!(
-            "cannot connect to PostgreSQL: {}; check that the server runs, and that `address` and \
-             `credentials` are right",
-            cause(&error)
-        ))
+        let cause = cause(&error);
+        let advice = if cause.contains("does not support TLS") {
+            "turn TLS on there, or end `address` with ?sslmode=disable"
+        } else {
+            "check that the server runs, and that `address` and `credentials` are right"
+        };
+        Self(format!("cannot connect to PostgreSQL: {cause}; {advice}"))
     }
 }
 

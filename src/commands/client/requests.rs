@@ -81,7 +81,7 @@ async fn last_trip(context: &CommandContext, party: Party) -> Result<Option<Trip
     let driver = match party {
         Party::Driver(driver) => driver,
         Party::Rider(rider) => {
-            let page = context.request(client.bookings(rider, None)).await?;
+            let page = context.request(client.recent_bookings(rider)).await?;
             let mut kept = page.bookings.iter().filter(|it| it.status != BookingStatus::Cancelled);
             return Ok(kept.find_map(|kept| kept.trip_id));
         }

@@ -60,7 +60,7 @@ const fn advice(problem: ArchiveProblem) -> &'static str {
         }
         ArchiveProblem::RecordsMissing => {
             "Check its address, or restore a newer backup of it. Only if there is none, run \
-             `hansom archive adopt --accept-loss`."
+             `hansom archive adopt --yes --accept-loss`."
         }
         ArchiveProblem::NotConfigured => {
             "Requests for old rides get RETRY. Give all nodes the same table `archive`, and restart \
