@@ -98,7 +98,10 @@ function withRecent(others) {
 /** Adds the older bookings, for their places and their payment method. Nothing waits for them. */
 const readOlder = background(
     async () => {
-        const { bookings } = await call('GET', url('/v1/riders/{id}/bookings', { id: me.id, limit: BOOKINGS }));
+        const { bookings } = await call(
+            'GET',
+            url('/v1/riders/{id}/bookings', { id: me.id, limit: BOOKINGS }),
+        );
         rider.bookings = withRecent(bookings);
         olderBookings.isMissing = false;
         void remember('rider', rider);
