@@ -1,10 +1,20 @@
 // The only car is busy. A rider books anyway, waits, and gets it when it comes free. Then its driver misses
-// an offer.
+// an offer. All the while, the rider's older bookings cannot be read.
 
 import { assertDocumented, choosePlace, driveTo, openPhone, PATIENT, setPolicy } from '../phones.mjs';
 import { PLACES, scenario } from '../stage.mjs';
 
 const { hotel, museum } = PLACES;
+
+/** Refuses the list of all bookings, as a node does while its archive database is down. */
+function refuseOlderBookings() {
+    const { fetch } = window;
+    const init = { status: 503, headers: { 'content-type': 'application/problem+json' } };
+    window.fetch = async (url, options) =>
+        /\/riders\/\w+\/bookings\?limit=\d+$/.test(String(url))
+            ? new Response('{"code":"RETRY","retryable":true}', init)
+            : fetch(url, options);
+}
 
 await scenario({}, async (stage) => {
     await setPolicy(stage, PATIENT);
@@ -14,7 +24,9 @@ await scenario({}, async (stage) => {
         await stage.driver(),
     ];
     const driver = await openPhone(stage, dee, hotel);
-    const rider = await openPhone(stage, ada, hotel);
+    const rider = await openPhone(stage, ada, hotel, { preload: refuseOlderBookings });
+    await rider.see('Your earlier rides cannot be loaded just now');
+    await rider.audit('ride-no-older-rides');
     await driver.click('Go online');
     await driveTo(stage, driver, dee, hotel);
     const [pickup, destination] = [hotel, museum].map(({ lat, lng }) => ({ lat, lng }));
