@@ -112,6 +112,10 @@ use tokio::sync::watch;
 /// A callback that receives an encoded command and its result.
 pub type CommitObserver = Box<dyn Fn(&[u8], &Committed) + Send + Sync>;
 
+/// Decides whether the proposer of an encoded command gets [`Refused::Unknown`], whatever becomes
+/// of the command. If so, it returns how long the proposer waits at most.
+pub type OutcomeHider = Box<dyn Fn(&[u8]) -> Option<Duration> + Send + Sync>;
+
 /// A ledger that replicates each group on several nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct Replicated(Arc<Shared>);
@@ -135,6 +139,12 @@ impl Replicated {
     /// simulation uses this to measure which commands it covers. Only the first observer is kept.
     pub fn observe_commits(&self, observer: CommitObserver) {
         self.0.commit_observer.get_or_init(|| observer);
+    }
+
+    /// Injects a fault for the simulation: `hider` chooses the commands of partitions whose outcome
+    /// the proposer does not learn. Only the first one is kept.
+    pub fn hide_outcomes(&self, hider: OutcomeHider) {
+        self.0.outcome_hider.get_or_init(|| hider);
     }
 
     /// Returns this node's id, and that of its cluster.
@@ -237,7 +247,13 @@ impl Replicated {
             return Err(Refused::TooLarge);
         }
         // The log keeps the command in memory, so copy it to drop the buffer's spare capacity.
-        let committed = self.append(group, Bytes::copy_from_slice(&command), None).await?;
+        let append = self.append(group, Bytes::copy_from_slice(&command), None);
+        let hider = self.0.outcome_hider.get().filter(|_| group != CLUSTER_GROUP);
+        if let Some(wait) = hider.and_then(|hider| hider(&command)) {
+            let _hidden = tokio::time::timeout(wait, Box::pin(append)).await;
+            return Err(Refused::Unknown);
+        }
+        let committed = append.await?;
         if let Some(observer) = self.0.commit_observer.get().filter(|_| group != CLUSTER_GROUP) {
             observer(&command, &committed);
         }

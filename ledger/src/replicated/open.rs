@@ -258,6 +258,7 @@ impl Replicated {
             proposals: Semaphore::new(PROPOSALS_IN_FLIGHT_MAX),
             commands: AtomicU64::default(),
             commit_observer: OnceLock::new(),
+            outcome_hider: OnceLock::new(),
             reads: AtomicU64::default(),
             hand_overs: HandOvers::default(),
             takeovers: Takeovers::default(),

@@ -121,6 +121,7 @@ pub(super) struct Shared {
     pub(super) proposals: Semaphore,
     pub(super) commands: AtomicU64,
     pub(super) commit_observer: OnceLock<super::CommitObserver>,
+    pub(super) outcome_hider: OnceLock<super::OutcomeHider>,
     pub(super) reads: AtomicU64,
     pub(super) hand_overs: HandOvers,
     pub(super) takeovers: Takeovers,

@@ -1,8 +1,9 @@
 //! Executes the faults of a plan, each at its time, or once the cluster is in the state that it
-//! waits for. Ends each fault, and finally repairs everything. `aim` finds the nodes to hit, and
-//! `watch` compares replicas.
+//! waits for. Ends each fault, and finally repairs everything. `aim` finds the nodes to hit, `watch`
+//! compares replicas, and `stalls` looks for work that does not go on.
 
 mod aim;
+mod stalls;
 mod watch;
 
 use crate::clients::{City, DrainCommand};
@@ -10,13 +11,14 @@ use crate::invariants::Violation;
 use crate::invariants::covered::FaultRecord;
 use crate::invariants::equal::ReplicaComparer;
 use crate::invariants::monotonic::VersionWatcher;
+use crate::invariants::progress::{Progress, Watched};
 use crate::plan::fault::{CutShape, Fault, Kind, NodeSelector};
 use crate::plan::feature::Feature;
 use crate::plan::schedule::{PARTITIONS, Schedule, ScheduledFault};
 use crate::world::hosts::{name, names};
 use crate::world::links::{self, LATENCY, Links};
 use crate::world::nodes::Cluster;
-use proto::GroupId;
+use proto::{DriverId, GroupId};
 use sim_harness::checker::liveness::availability::FaultPeriod;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -66,6 +68,10 @@ pub struct FaultInjector {
     healed: bool,
     equality: ReplicaComparer,
     versions: VersionWatcher,
+    progress: Progress,
+    last_progress_check: Duration,
+    /// The drivers who have registered so far.
+    drivers: Vec<DriverId>,
     periods: Vec<FaultPeriod>,
     restarts: usize,
     forgotten: usize,
@@ -80,6 +86,8 @@ pub struct InjectionReport {
     pub periods: Vec<FaultPeriod>,
     /// Replicas that differ.
     pub violations: Vec<Violation>,
+    /// The unfinished work whose progress was checked, by kind.
+    pub watched: BTreeMap<String, Watched>,
     /// How often two replicas were compared.
     pub compared: u64,
     /// How often a machine was restarted.
@@ -114,6 +122,9 @@ impl FaultInjector {
             healed: false,
             equality: ReplicaComparer::default(),
             versions: VersionWatcher::default(),
+            progress: Progress::default(),
+            last_progress_check: Duration::ZERO,
+            drivers: Vec::new(),
             periods: Vec::new(),
             restarts: 0,
             forgotten: 0,
@@ -504,6 +515,7 @@ impl FaultInjector {
         InjectionReport {
             faults: self.happened.into_values().collect(),
             violations: self.equality.violations(),
+            watched: self.progress.watched(),
             compared: self.equality.compared(),
             periods: self.periods,
             restarts: self.restarts,

@@ -78,6 +78,7 @@ impl FaultInjector {
             return;
         }
         self.record_period(targets, &replicas);
+        self.check_progress(targets, &replicas);
         let running = targets.cluster.running();
         let quiet = self.active.iter().all(|active| {
             !matches!(
@@ -110,7 +111,7 @@ impl FaultInjector {
 
     /// Returns the running nodes that no fault slows down or gives a wrong time, and that exchange
     /// messages with a majority of such nodes.
-    fn healthy(&self, targets: &FaultTargets<'_, '_>) -> Vec<usize> {
+    pub(in crate::injector) fn healthy(&self, targets: &FaultTargets<'_, '_>) -> Vec<usize> {
         let impairs = |active: &&ActiveFault| {
             matches!(active.what, Fault::Cut(CutShape::Flap(_)))
                 || !matches!(active.what, Fault::Cut(_) | Fault::Drain(_) | Fault::ClockJump(..))
@@ -160,7 +161,12 @@ impl FaultInjector {
 
     /// Whether a partition's replica on one of these nodes could be elected by those on the others
     /// that it can reach.
-    fn could_have_leader(&self, running: &[usize], replicas: &Replicas, group: GroupId) -> bool {
+    pub(in crate::injector) fn could_have_leader(
+        &self,
+        running: &[usize],
+        replicas: &Replicas,
+        group: GroupId,
+    ) -> bool {
         let mut electability = replicas.electability(group);
         electability.retain(|node, _| running.contains(node) && !self.links.is_paused(*node));
         let connected = |a, b| self.links.delivers(a, b) && self.links.delivers(b, a);

@@ -16,6 +16,8 @@ const HAPPENED_MIN: usize = 60;
 const SETTLED_MIN: u64 = 90;
 /// Minimum number of bookings.
 const BOOKINGS_MIN: usize = 10;
+/// Maximum percentage of invalid runs in a search.
+const INVALID_MAX_PCT: usize = 10;
 
 /// The result of one planned fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +52,8 @@ pub struct ClientStats {
     pub carried: usize,
     /// Bookings that the liveness invariant covered.
     pub liveness: Coverage,
+    /// Pieces of unfinished work whose progress was checked.
+    pub watched: u64,
     /// What operators have checked.
     pub checks: Checks,
     /// Trips of a lost region that went on in the next one.
@@ -102,7 +106,17 @@ pub fn check(faults: &[FaultRecord], done: ClientStats) -> Vec<String> {
     if done.liveness.checked == 0 {
         invalid.push("no booking had a free car outside of faults".into());
     }
+    if done.watched == 0 {
+        invalid.push("no unfinished work was seen outside of faults".into());
+    }
     invalid
+}
+
+/// Returns why a search proves too little, if over a tenth of its runs are invalid. Few bookings
+/// are also a sign of an outage, so such runs must not hide one.
+pub fn check_search(invalid: usize, runs: usize) -> Option<String> {
+    (invalid * 100 > runs * INVALID_MAX_PCT)
+        .then(|| format!("{invalid} of {runs} runs are invalid"))
 }
 
 /// The kinds that hit no leader in a whole search, though they could have.
@@ -133,6 +147,7 @@ mod tests {
             bookings: 20,
             carried: 12,
             liveness: Coverage { checked: 2, excluded: 5, late: 0 },
+            watched: 9,
             ..ClientStats::default()
         }
     }
@@ -144,10 +159,16 @@ mod tests {
         assert_eq!(check(&[fault(None, 0, true)], busy()).len(), 1);
         assert_eq!(check(&[fault(Some(5), 0, true)], busy()).len(), 1);
         assert_eq!(check(&good, ClientStats { unsettled: 50, ..busy() }).len(), 1);
-        assert_eq!(check(&good, ClientStats::default()).len(), 3);
+        assert_eq!(check(&good, ClientStats::default()).len(), 4);
         let lost = [FaultRecord { kind: Kind::RegionLoss, ..fault(Some(5), 8, false) }];
         assert_eq!(check(&lost, busy()).len(), 1);
         assert_eq!(check(&lost, ClientStats { restored: 1, ..busy() }), [""; 0]);
+    }
+
+    #[test]
+    fn a_search_fails_if_over_a_tenth_of_its_runs_are_invalid() {
+        assert_eq!(check_search(6, 60), None);
+        assert!(check_search(7, 60).is_some() && check_search(1, 1).is_some());
     }
 
     #[test]

@@ -11,6 +11,7 @@ pub mod live_map;
 pub mod located;
 pub mod monotonic;
 pub mod no_panic;
+pub mod progress;
 pub mod recovered;
 pub mod regions;
 pub mod responses;

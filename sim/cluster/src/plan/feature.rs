@@ -27,6 +27,8 @@ pub enum Feature {
     Hails,
     /// Actors panic before a message or after a commit
     ActorPanics,
+    /// Commands of each kind are committed, but their proposers do not learn the outcome
+    UnknownOutcomes,
     /// Drivers' phones fall silent, and return
     SilentPhones,
     /// Staff take some bookings, half of them for later
@@ -43,6 +45,8 @@ pub enum Feature {
     Archive,
     /// Cars drive half as fast as nodes estimate
     SlowCars,
+    /// No fault from second 12 to 42, so that offers must be timely after the first faults
+    CalmStretch,
     /// One fault of 40 s instead of many short ones
     LongFault,
     /// The default policy in real time, for five minutes on three nodes
@@ -75,6 +79,7 @@ pub const EXCLUSIONS: &[Exclusion] = &[
             Feature::SilentPhones,
             Feature::DeskBookings,
             Feature::SmallGains,
+            Feature::CalmStretch,
             Feature::LongFault,
             Feature::Unscaled,
         ],
@@ -86,6 +91,18 @@ pub const EXCLUSIONS: &[Exclusion] = &[
         features: &[],
         faults: &[Kind::ClockJump, Kind::ClockAtStart],
         reason: "the times in their ids decide which of a rider's trips goes on",
+    },
+    Exclusion {
+        feature: Feature::LongFault,
+        features: &[Feature::CalmStretch],
+        faults: &[],
+        reason: "its fault lasts for the whole run",
+    },
+    Exclusion {
+        feature: Feature::Unscaled,
+        features: &[Feature::CalmStretch],
+        faults: &[],
+        reason: "it has a calm stretch of its own",
     },
 ];
 
@@ -108,7 +125,7 @@ impl Feature {
     #[expect(clippy::wildcard_enum_match_arm, reason = "a feature is common by default")]
     const fn one_in(self) -> usize {
         match self {
-            Self::SlowCars | Self::LongFault => 4,
+            Self::SlowCars | Self::CalmStretch | Self::LongFault => 4,
             Self::Unscaled | Self::TwoRegions => 8,
             _ => 2,
         }

@@ -59,6 +59,10 @@ const RUSH_HEAL: Duration = Duration::from_secs(22);
 /// second region serves for at least 16 s before all faults end.
 const REGION_LOST_MS: Range<u64> = 15_000..25_000;
 
+/// With [`Feature::CalmStretch`], no fault lasts into this period. The cluster gets its first 15 s
+/// to recover, and the bookings of the other 15 s must get timely offers.
+const CALM_STRETCH: Range<Duration> = Duration::from_secs(12)..Duration::from_secs(42);
+
 /// An unscaled run has the usual faults at twice their times, but none begins in this period.
 /// Timers of minutes start again at each new leader, and would otherwise never fire.
 const UNSCALED_CALM: Range<Duration> = Duration::from_secs(50)..Duration::from_secs(210);
@@ -144,6 +148,12 @@ impl Schedule {
         } else {
             draw_faults(seed, &draw_kinds(seed, options), FIRST_FAULT_AT_MS, heal)
         };
+        if has(Feature::CalmStretch) {
+            faults.retain(|due| !CALM_STRETCH.contains(&due.at));
+            for due in faults.iter_mut().filter(|due| due.at < CALM_STRETCH.start) {
+                due.lasts = due.lasts.min(CALM_STRETCH.start - due.at);
+            }
+        }
         if has(Feature::TwoRegions) {
             let mut rng = SeededRng::of(seed, "region loss");
             let (fault, lasts) = of_kind(Kind::RegionLoss, &mut rng);
@@ -235,12 +245,18 @@ impl Schedule {
     }
 
     /// When actors may panic. Like the other faults, the last panic comes a second before `heal`,
-    /// or before the calm of an unscaled run.
+    /// or before the calm stretch of the run.
     pub fn actor_panic_period(&self) -> Option<Range<Duration>> {
+        let calm = if self.has(Feature::CalmStretch) { CALM_STRETCH } else { UNSCALED_CALM };
         self.has(Feature::ActorPanics).then(|| {
             Duration::from_millis(FIRST_FAULT_AT_MS.end)
-                ..self.heal.min(UNSCALED_CALM.start) - Duration::from_secs(1)
+                ..self.heal.min(calm.start) - Duration::from_secs(1)
         })
+    }
+
+    /// When outcomes are hidden. That excuses no delay, so it also goes on in a calm stretch.
+    pub fn unknown_outcome_period(&self) -> Option<Range<Duration>> {
+        self.has(Feature::UnknownOutcomes).then_some(Duration::ZERO..self.heal)
     }
 }
 
@@ -404,7 +420,8 @@ mod tests {
         for plan in (0..50).map(|seed| plan(seed, "")) {
             assert!(plan.faults.is_sorted_by_key(|due| due.at), "{plan}");
             assert!(plan.faults.iter().all(|due| due.at < plan.heal), "{plan}");
-            assert!(plan.has(Feature::LongFault) || plan.faults.len() > 8, "{plan}");
+            let has_few = plan.has(Feature::LongFault) || plan.has(Feature::CalmStretch);
+            assert!(has_few || plan.faults.len() > 8, "{plan}");
         }
     }
 

@@ -130,6 +130,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         sink: None,
         archives: Vec::new(),
         actor_panics: None,
+        unknown_outcomes: None,
     };
     let cluster = Cluster::start(&mut sim, plan);
     let world = Rc::new(World {

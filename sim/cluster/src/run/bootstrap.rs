@@ -88,6 +88,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         sink: None,
         archives: Vec::new(),
         actor_panics: None,
+        unknown_outcomes: None,
     };
     let cluster = Cluster::start(&mut sim, plan);
     for _ in 0..rng.one_of(0..3) {

@@ -7,6 +7,7 @@ use crate::clients::phone::RetryMode;
 use crate::clients::{City, Evidence, Workload, actor_load};
 use crate::injector::{FaultInjector, InjectionReport};
 use crate::invariants::covered::{self, ClientStats, FaultRecord};
+use crate::invariants::progress::Watched;
 use crate::invariants::recovered::Recovery;
 use crate::invariants::takeover::Takeover;
 use crate::invariants::{Violation, no_panic, regions};
@@ -25,6 +26,7 @@ use crate::world::nodes::{Cluster, ClusterSpec};
 use crate::world::provider::SimulatedProvider;
 use crate::world::sink::SimulatedSink;
 use crate::world::trace::{Detail, Trace};
+use crate::world::unknown_outcomes::UnknownOutcomes;
 use forwarding::clock::SystemClock;
 use parking_lot::Mutex;
 use proto::units::Clock;
@@ -135,6 +137,9 @@ impl Job {
             sink: plan.has(Feature::Payments).then(|| Arc::new(SimulatedSink::new(seed))),
             archives: SimulatedArchive::for_regions(databases, plan.sets_clocks()),
             actor_panics: plan.actor_panic_period().map(|it| Arc::new(ActorPanics::new(seed, it))),
+            unknown_outcomes: plan
+                .unknown_outcome_period()
+                .map(|period| Arc::new(UnknownOutcomes::new(seed, period))),
         }
     }
 }
@@ -165,6 +170,10 @@ pub struct Outcome {
     pub faults: Vec<FaultRecord>,
     /// Injected panics by actor kind.
     pub actor_panics: BTreeMap<String, PanicCounts>,
+    /// Hidden outcomes by the name of the command.
+    pub unknown_outcomes: BTreeMap<String, u64>,
+    /// The unfinished work whose progress was checked, by kind.
+    pub watched: BTreeMap<String, Watched>,
     pub archive: ArchiveCounts,
     pub takeovers: Vec<Takeover>,
     /// What riders and drivers achieved.
@@ -332,8 +341,8 @@ fn outcome(
     trace: &Trace,
 ) -> Outcome {
     let Evidence { seen, at_end, mut violations, rested } = city.evidence();
-    let InjectionReport { faults, periods, violations: unequal, compared, restarts, forgotten } =
-        random;
+    let InjectionReport { faults, periods, violations: unequal, watched, .. } = random;
+    let InjectionReport { compared, restarts, forgotten, .. } = random;
     let mut restored = 0;
     // In a rush hour, records are not read back.
     let mut checked = match job.workload {
@@ -391,6 +400,7 @@ fn outcome(
         bookings: at_end.bookings.len(),
         carried: carried.count(),
         liveness,
+        watched: watched.values().map(|it| it.count).sum(),
         checks: city.office.checks.get(),
         waiting_bills: city.waiting_bills.get(),
         restored,
@@ -408,6 +418,8 @@ fn outcome(
         invalid,
         faults,
         actor_panics: city.cluster.actor_panics().map(ActorPanics::counts).unwrap_or_default(),
+        unknown_outcomes: city.cluster.unknown_outcomes().map(|it| it.counts()).unwrap_or_default(),
+        watched,
         archive: city.cluster.archives().first().map(|it| it.counts()).unwrap_or_default(),
         takeovers: city.takeovers.borrow().done(),
         done,
@@ -443,6 +455,8 @@ fn count_effects(feature: Feature, city: &City, outcome: &Outcome) -> u64 {
             .values()
             .map(|it| (it.before_message + it.after_commit) as u64)
             .sum(),
+        Feature::UnknownOutcomes => outcome.unknown_outcomes.values().sum(),
+        Feature::CalmStretch => outcome.done.liveness.checked as u64,
         Feature::SilentPhones => city.counters.silences.get(),
         Feature::DeskBookings => accepted("OpenBooking"),
         Feature::SplitCells => {

@@ -3,6 +3,7 @@
 use super::coverage::CoverageReport;
 use super::new_table;
 use crate::invariants::covered::{self, Checks};
+use crate::invariants::progress::Watched;
 use crate::invariants::recovered::{self, Served};
 use crate::plan::fault::Kind;
 use crate::run::{Outcome, replay};
@@ -82,6 +83,10 @@ pub struct SearchReport {
     pub happened: usize,
     /// Injected panics by actor kind. They are not part of `happened`.
     pub actor_panics: BTreeMap<String, PanicCounts>,
+    /// Hidden outcomes by the name of the command. They are not part of `happened` either.
+    pub unknown_outcomes: BTreeMap<String, u64>,
+    /// The unfinished work whose progress was checked, by kind.
+    pub watched: BTreeMap<String, Watched>,
     /// Kinds that never hit a leader.
     pub uncovered: Vec<Kind>,
     /// Number of machine restarts.
@@ -154,6 +159,7 @@ impl SearchReport {
         let rush_hours: Vec<_> = outcomes.iter().filter_map(|it| it.recovery.as_ref()).collect();
         figures.served = Served::total(&rush_hours);
         figures.failures.extend(recovered::check_search(&rush_hours).map(|it| it.to_string()));
+        figures.failures.extend(covered::check_search(figures.invalid.len(), figures.seeds));
         figures.coverage = CoverageReport::of(outcomes);
         figures.uncovered = covered::uncovered(&faults);
         (figures.takeover, figures.disturbed) =
@@ -196,6 +202,14 @@ impl SearchReport {
             total.before_message += counts.before_message;
             total.after_commit += counts.after_commit;
         }
+        for (command, count) in &outcome.unknown_outcomes {
+            *self.unknown_outcomes.entry(command.clone()).or_default() += count;
+        }
+        for (kind, watched) in &outcome.watched {
+            let total = self.watched.entry(kind.clone()).or_default();
+            total.count += watched.count;
+            total.longest_ms = total.longest_ms.max(watched.longest_ms);
+        }
         self.simulated_s += outcome.took_ms;
         self.wall_s += outcome.wall_ms;
         self.restarts += outcome.restarts;
@@ -236,7 +250,7 @@ impl SearchReport {
                 self.violations.keys().skip(SEEDS_SHOWN_MAX).map(u64::to_string).collect();
             let _infallible = writeln!(text, "\nalso violated in seeds {}", rest.join(" "));
         }
-        for (seed, why) in self.invalid.iter().take(SEEDS_SHOWN_MAX) {
+        for (seed, why) in &self.invalid {
             let _infallible = writeln!(text, "seed {seed} is invalid: {}", why.join("; "));
         }
         text
@@ -281,6 +295,10 @@ impl SearchReport {
             let value = format!("{before_message} before a message, {after_commit} after a commit");
             row(&format!("panics of {kind} actors"), value);
         }
+        if !self.unknown_outcomes.is_empty() {
+            let counts = self.unknown_outcomes.iter().map(|(command, n)| format!("{n} {command}"));
+            row("unknown outcomes", counts.collect::<Vec<_>>().join(", "));
+        }
         rows
     }
 
@@ -303,6 +321,9 @@ impl SearchReport {
         if self.liveness != Coverage::default() {
             let [name, value] = self.liveness.row();
             row(&name, value);
+        }
+        for (kind, Watched { count, longest_ms }) in &self.watched {
+            row(&format!("progress of {kind}"), format!("{count} watched, max {longest_ms} ms"));
         }
         if self.waiting_bills != WaitingBillStats::default() {
             let [name, value] = self.waiting_bills.row();

@@ -17,3 +17,4 @@ pub mod replicas;
 pub mod sink;
 pub mod tokens;
 pub mod trace;
+pub mod unknown_outcomes;

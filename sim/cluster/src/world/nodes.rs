@@ -17,6 +17,7 @@ use crate::world::net::SimulatedNetwork;
 use crate::world::provider::SimulatedProvider;
 use crate::world::replicas::{Machines, Replicas};
 use crate::world::sink::SimulatedSink;
+use crate::world::unknown_outcomes::UnknownOutcomes;
 use clap::Parser;
 use connectors::notifications::Channel;
 use domain::payments::provider::Provider;
@@ -90,6 +91,8 @@ pub struct ClusterSpec {
     pub archives: Vec<Arc<SimulatedArchive>>,
     /// Makes actors panic. `None` if the run does not have this fault.
     pub actor_panics: Option<Arc<ActorPanics>>,
+    /// Hides the outcomes of commands. `None` if the run does not have this fault.
+    pub unknown_outcomes: Option<Arc<UnknownOutcomes>>,
 }
 
 fn config(index: usize, region: usize, plan: &ClusterSpec, seeds: &[usize]) -> Config {
@@ -209,6 +212,9 @@ impl Machine {
         let ended = match Node::start(config, environment).await {
             Ok(mut node) => {
                 node.ledger().observe_commits(self.commands.observer());
+                if let Some(fault) = self.plan.unknown_outcomes.clone() {
+                    node.ledger().hide_outcomes(fault.hider());
+                }
                 *self.metrics.borrow_mut() = Some(Arc::clone(node.metrics()));
                 *self.ledger.borrow_mut() = Some(node.ledger().clone());
                 let why = node.failed().await;
@@ -337,6 +343,16 @@ impl Cluster {
     /// The fault that makes actors panic, if the run has it.
     pub fn actor_panics(&self) -> Option<&ActorPanics> {
         self.plan.actor_panics.as_deref()
+    }
+
+    /// The fault that hides the outcomes of commands, if the run has it.
+    pub fn unknown_outcomes(&self) -> Option<&UnknownOutcomes> {
+        self.plan.unknown_outcomes.as_deref()
+    }
+
+    /// The ledger of the node that runs on a machine.
+    pub fn ledger(&self, index: usize) -> Option<Replicated> {
+        self.machine(index).ledger.borrow().clone()
     }
 
     /// Number of machines of all regions, with the lost ones.
@@ -524,10 +540,7 @@ impl Cluster {
 
     /// The state of tiered storage that each running node reports.
     pub fn offload_statuses(&self) -> BTreeMap<usize, OffloadStatus> {
-        let status = |index| {
-            let ledger = self.machine(index).ledger.borrow().clone()?;
-            Some((index, ledger.offload_status()?))
-        };
+        let status = |index| Some((index, self.ledger(index)?.offload_status()?));
         self.running().into_iter().filter_map(status).collect()
     }
 
@@ -546,7 +559,7 @@ impl Cluster {
     /// The state of group 0 that each running node shows, by its machine and its id.
     pub fn cluster_infos(&self) -> BTreeMap<(usize, NodeId), Arc<ClusterInfo>> {
         let shown = |index| {
-            let ledger = self.machine(index).ledger.borrow().clone()?;
+            let ledger = self.ledger(index)?;
             let known = ledger.watch_cluster_info().borrow().clone();
             Some(((index, ledger.member().node), known))
         };

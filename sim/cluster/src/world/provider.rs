@@ -66,6 +66,11 @@ impl SimulatedProvider {
         Statement::of(self.0.lock().account(), |at| at.0.saturating_sub(began), |_| true)
     }
 
+    /// Whether some request for this payment has met a fault.
+    pub fn was_disturbed(&self, payment: PaymentId) -> bool {
+        self.0.lock().was_disturbed(&payment.to_string())
+    }
+
     /// Handles a request of an app.
     pub fn tap(&self, path: String, form: String) {
         let request = Request { method: "POST".into(), path, form, ..Request::default() };
