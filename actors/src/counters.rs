@@ -101,6 +101,9 @@ counters! {
     safety_questions;
     /// Riders who did not answer whether they are safe.
     safety_alarms;
+    // Only a bug or an extreme overload loses a wake. A busy partition hides some of the repairs.
+    /// Work that no applied command had started, until the periodic resync found it.
+    resync_repairs;
     /// Panics in request handlers and background tasks of the actor runtime, outside any actor.
     task_panics;
 }

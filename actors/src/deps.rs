@@ -10,7 +10,7 @@ use proto::record::notifications::{Device, EmergencyContact};
 use proto::record::phone_backup::{Backup, BackupKey};
 use proto::record::{CityId, Trip};
 use proto::rpc::{LastPosition, Push, Session};
-use proto::{BookingId, DriverId, GroupId, IncidentId, TripId, WallMs};
+use proto::{BookingId, DriverId, IncidentId, TripId, WallMs};
 use std::sync::Arc;
 
 /// The client sockets of this node.
@@ -33,13 +33,8 @@ pub trait Explanations: Send + Sync + 'static {
     fn load(&self, booking: BookingId) -> BoxFuture<'_, Vec<Explanation>>;
 }
 
-/// Notifies riders and drivers.
+/// Says how riders and drivers can be notified.
 pub trait Notifications: Send + Sync + 'static {
-    /// Notes that a command of this node was committed, at this index of the partition's log. Never
-    /// waits: if too many commands wait, it is dropped and counted. Nobody else notes the command,
-    /// so no notification is sent twice.
-    fn committed(&self, group: GroupId, index: u64);
-
     /// Returns true if a push can be expected to reach one of a driver's devices.
     fn can_push(&self, driver: DriverId, devices: &[Device]) -> bool;
 

@@ -76,6 +76,11 @@ impl Env {
         OfferId::generate(slot, at, self.rng.random()).made_in(self.region)
     }
 
+    /// Returns true if a deadline has passed, and the clock is not in doubt.
+    pub(crate) fn has_passed(&self, deadline: WallMs) -> bool {
+        self.clock.doubt().is_none() && deadline <= self.clock.wall()
+    }
+
     /// Returns true while no card may be charged or refunded, as after a restore.
     pub(crate) fn are_payments_off(&self) -> bool {
         self.off.load().contains("payments")

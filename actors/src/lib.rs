@@ -1,7 +1,8 @@
 //! The actors of a node, and their supervisor.
 //!
-//! An actor receives a message, calls the pure rules in the crate `domain`, commits the result to
-//! the ledger, and only then acts on it. It starts on demand, on the node that owns its key.
+//! **An actor runs when it gets a request, when its timer fires, or when the log has changed its
+//! record.** It calls the pure rules in the crate `domain`, commits the result to the ledger, and
+//! only then acts on it. It starts on demand, on the node that owns its key.
 //!
 //! | actor | one for each | does | stops when |
 //! |---|---|---|---|
@@ -14,25 +15,30 @@
 //! | `payments` | open payment or refund | calls the payment provider | the result is committed |
 //! | `queue` | queue zone | keeps waiting drivers in order | the zone is removed |
 //!
-//! Who sends what to whom:
+//! **Wakes.** `tasks::reconciler` wakes the actors of each record that an applied command has
+//! edited. A woken actor *reconciles*: it reads its record, and starts the work that is missing. So
+//! the end of a trip releases the driver and starts the payment, whoever has proposed it, and even
+//! if they never learn the outcome.
+//!
+//! **Requests** cross partitions, because each has a log of its own:
 //!
 //! ```text
 //! dispatch -> supply    Search, Withdraw         supply -> dispatch  Wake (a car became free)
 //! dispatch -> driver    Claim, Hold, Release     driver -> dispatch  Assign, OfferEnded
 //! dispatch -> queue     Next                     driver -> supply    UpdateAvailability
-//! trip     -> driver    SetProgress, Release     trip   -> payments  Resume
-//! trip     -> reassign  TripAdvanced             trip   -> dispatch  Recover (driver cancelled)
+//! trip     -> driver    SetProgress, Release
 //! ```
 //!
-//! An actor's file shows its messages, its state and `handle`, in that order. Its fields are all
-//! that it can reach. Requests enter through `requests`, and `runtime` wires everything together.
+//! An actor's file shows its messages, its state, `handle` and `reconcile`, in that order. Its
+//! fields are all that it can reach. Requests enter through `requests`, and `runtime` wires
+//! everything together.
 //!
 //! **Ordering.** Messages from one sender to one actor arrive in order. An actor handles one
 //! message at a time. A request to another actor runs in a task, and its result comes back as a
 //! message.
 //!
-//! **Failures.** An actor has only soft state. After a panic, `supervisor` restarts it. After the
-//! loss of a node, `tasks::recovery` starts it on the next leader.
+//! **Failures.** An actor has only soft state. After a panic, `supervisor` restarts and wakes it.
+//! After the loss of a node, the next leader wakes the actors of all open work.
 //!
 //! **Logs.** With the filter `actors=debug`, actors log their state changes in a span with the
 //! fields `kind`, `key` and `booking`. Search the log for a booking's id to see its life.
@@ -74,6 +80,7 @@ pub use supervisor::{ActorKind, ActorStats, FailPoint, INJECTED_PANIC, PanicInje
 pub use supply::Cells;
 pub use supply::pings_by_cell::{CellPings, PingsByCell};
 pub use supply::search::{NearbyQuery, NearbyResult, Searcher};
+pub use tasks::reconciler::RESYNC_REPAIR;
 
 /// Maximum number of pings or ids in one request. The sender must split what is more.
 const ITEMS_PER_REQUEST_MAX: usize = 8_192;

@@ -27,10 +27,9 @@ use crate::store::Store;
 use crate::supervisor::{ActorStats, FailPoints, PanicInjector, Supervisor};
 use crate::supply::Cells;
 use crate::supply::search::Searcher;
-use crate::tasks::recovery::Recovery;
+use crate::tasks::reconciler::Reconciler;
 use crate::tasks::surge::SurgeUpdater;
 use crate::tasks::travel_times::TravelTimeSync;
-use crate::trip;
 use crate::trip::Trips;
 use arc_swap::ArcSwap;
 use domain::payments::provider::Provider;
@@ -46,7 +45,7 @@ use proto::rpc::{ActorRequest, Context, Router};
 use proto::units::Clock;
 use proto::{NodeId, RegionId};
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
@@ -66,7 +65,7 @@ pub struct RuntimeDeps {
     pub sockets: Arc<dyn Sockets>,
     /// Stores explanations of how bookings were dispatched.
     pub explanations: Arc<dyn Explanations>,
-    /// Notifies riders and drivers of what was committed.
+    /// Says how riders and drivers can be notified.
     pub notifications: Arc<dyn Notifications>,
     /// The emergency service of this node. Nothing is read from it.
     pub alarms: Arc<dyn Alarms>,
@@ -274,26 +273,12 @@ fn build_services(
         store: infra.store.clone(),
         overload: Mutex::default(),
     });
-    let outbox = Arc::new(Outbox { store: infra.store.clone(), peers: infra.peers.clone() });
     let searcher = Searcher::new(infra, &cells, deps.round_trip_max_ms);
     let matcher = Matcher::new(infra, &searcher, &shedder);
     let drivers = Drivers::new(infra, &cells.topology, deps.may_have_left.clone());
-    let payments = Payments::new(infra, outbox.clone(), provider);
-
-    // Dispatch and trips send each other messages, so one direction is a weak reference.
-    let weak_trips = Arc::new(OnceLock::<Weak<Trips>>::new());
-    let recover_trip = Arc::new({
-        let trips = weak_trips.clone();
-        move |id| {
-            if let Some(trips) = trips.get().and_then(Weak::upgrade) {
-                trips.actors.send(id, trip::Message::Recover);
-            }
-        }
-    });
-    let dispatcher = Dispatcher::new(infra, &matcher, explanations, serves, recover_trip);
-    let trips = Trips::new(infra, dispatcher.clone(), payments.clone(), outbox.clone(), alarms);
-    weak_trips.get_or_init(|| Arc::downgrade(&trips));
-
+    let payments = Payments::new(infra, provider);
+    let dispatcher = Dispatcher::new(infra, &matcher, explanations, serves);
+    let trips = Trips::new(infra, dispatcher.clone(), alarms);
     let backups = Arc::new(PhoneBackups {
         phones: Default::default(),
         vault: deps.vault.clone(),
@@ -301,8 +286,6 @@ fn build_services(
         store: infra.store.clone(),
         peers: infra.peers.clone(),
         drivers: drivers.clone(),
-        dispatcher: dispatcher.clone(),
-        trips: trips.clone(),
     });
     let handlers = Handlers {
         env: infra.env.clone(),
@@ -316,7 +299,6 @@ fn build_services(
         sockets: deps.sockets.clone(),
         figures: deps.figures.clone(),
         shedder,
-        outbox,
         cells,
         searcher,
         dispatcher,
@@ -329,10 +311,11 @@ fn build_services(
 }
 
 fn spawn_periodic_tasks(tasks: &mut JoinSet<()>, infra: &Infra, handlers: &Handlers) {
-    let Handlers { cells, dispatcher, drivers, trips, queues, payments, outbox, backups, .. } =
-        handlers;
-    let recovery = Arc::new(Recovery {
+    let Handlers { cells, dispatcher, drivers, trips, queues, payments, backups, .. } = handlers;
+    let (store, peers) = (infra.store.clone(), infra.peers.clone());
+    let reconciler = Arc::new(Reconciler {
         terms: Mutex::default(),
+        leadership: infra.store.partitions.ledger().leadership(),
         env: infra.env.clone(),
         store: infra.store.clone(),
         supervisor: infra.supervisor.clone(),
@@ -341,7 +324,7 @@ fn spawn_periodic_tasks(tasks: &mut JoinSet<()>, infra: &Infra, handlers: &Handl
         trips: trips.clone(),
         queues: queues.clone(),
         payments: payments.clone(),
-        outbox: outbox.clone(),
+        outbox: Arc::new(Outbox { store, peers, sending: Mutex::default() }),
         backups: backups.clone(),
     });
     let surge = Arc::new(SurgeUpdater {
@@ -355,9 +338,9 @@ fn spawn_periodic_tasks(tasks: &mut JoinSet<()>, infra: &Infra, handlers: &Handl
         samples: trips.samples.clone(),
     });
     let env = &infra.env;
-    tasks.spawn(restart_on_panic(env, "takeovers", &recovery, Recovery::follow_leadership));
+    tasks.spawn(restart_on_panic(env, "wakes", &reconciler, Reconciler::follow_log));
+    tasks.spawn(restart_on_panic(env, "takeovers", &reconciler, Reconciler::follow_leadership));
     tasks.spawn(restart_on_panic(env, "leaders", cells, Cells::follow_leaders));
-    tasks.spawn(restart_on_panic(env, "open work", &recovery, Recovery::scan));
     tasks.spawn(restart_on_panic(env, "live positions", trips, Trips::record_positions));
     tasks.spawn(restart_on_panic(env, "safety checks", trips, Trips::check_rides));
     tasks.spawn(restart_on_panic(env, "owners of cells", cells, Cells::follow_ring));

@@ -11,13 +11,11 @@ use crate::supervisor::{FailPoint, FailPoints};
 use domain::admin::{desk, listing};
 use domain::machine::Machine;
 use domain::machine::idempotency::{RETENTION_MS, ResponseKeys, replay_response};
-use domain::notifications;
 use domain::payments::accounts;
 use domain::rides::booking::reassign;
-use domain::seeded_bugs::SeededBug;
 use ledger::{Ledger, Partitions, Refused, Selected};
 use proto::code::{Code, Refusal};
-use proto::machine::Level;
+use proto::machine::{Level, StateMachine};
 use proto::record::admin::desk::JobPage;
 use proto::record::admin::list::{ListPage, ListQuery};
 use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
@@ -216,12 +214,6 @@ impl Store {
         }
         let bytes = codec::encode(&proposal);
         let committed = partitions.ledger().propose(group, bytes).await.map_err(refusal)?;
-        if notifications::may_notify(&proposal.command) {
-            self.notifications.committed(group, committed.index);
-            if self.env.seeded_bugs.has(SeededBug::NotificationsTwice) {
-                self.notifications.committed(group, committed.index);
-            }
-        }
         self.fail_points.check(FailPoint::AfterCommit);
         let outcome: Outcome = codec::decode(&committed.outcome).map_err(malformed)?;
         let outcome = match outcome {
@@ -366,10 +358,29 @@ impl Store {
         read_applied(&self.partitions, key).ok()?
     }
 
+    /// Reads a booking, trip, driver, payment or refund from the local replica, unless it has moved
+    /// to the history. The record is at least as new as the command that has woken the caller.
+    pub(crate) fn read_live<T: Record>(&self, key: Key) -> Option<T> {
+        inspect(&self.partitions, key.slot(), |machine| machine.cloned(key)).ok()?
+    }
+
+    /// Returns the keys with unfinished work in a partition, from the local replica.
+    pub(crate) fn read_open_work(&self, group: GroupId) -> Vec<Vec<u8>> {
+        let mut keys = Vec::new();
+        let mut reader = |machine: &dyn Any| keys = downcast(machine).open_work();
+        let _no_replica = self.partitions.ledger().inspect(group, &mut reader);
+        keys
+    }
+
+    /// Returns true if this node leads the partition of a slot, as far as it knows.
+    pub(crate) fn leads(&self, slot: Slot) -> bool {
+        self.partitions.leader(slot) == Some(self.env.node)
+    }
+
     /// Like [`Self::read_local`], but returns `None` unless this node leads the record's partition.
     /// The record is stale only if this node has lost the leadership without noticing yet.
     pub(crate) fn applied_as_leader<T: Record>(&self, key: Key) -> Option<T> {
-        (self.partitions.leader(key.slot()) == Some(self.env.node)).then(|| self.read_local(key))?
+        self.leads(key.slot()).then(|| self.read_local(key))?
     }
 
     async fn find<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>, Refusal> {

@@ -78,6 +78,11 @@ pub enum SeededBug {
     AllowanceNotCounted,
     /// A region that returns after a takeover acts on the rides that it remembers.
     FenceIgnored,
+    /// One applied command in 32 wakes no actor.
+    LostWake,
+    /// A cancellation does not reach a trip's actor that is running, so the driver stays reserved
+    /// until that actor has been idle.
+    CancelBypassesActor,
 }
 
 /// The seeded bugs.
@@ -122,6 +127,8 @@ impl SeededBugs {
         ("bill-not-checked", SeededBug::BillNotChecked),
         ("allowance-not-counted", SeededBug::AllowanceNotCounted),
         ("fence-ignored", SeededBug::FenceIgnored),
+        ("lost-wake", SeededBug::LostWake),
+        ("cancel-bypasses-actor", SeededBug::CancelBypassesActor),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

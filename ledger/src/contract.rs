@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
 /// A boxed future, so that the trait can be used as an object.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -35,6 +35,17 @@ pub struct Committed {
     pub at: WallMs,
     /// The result of the state machine.
     pub outcome: Vec<u8>,
+}
+
+/// A command that this node has proposed and applied, whether or not its proposer still waited.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AppliedCommand {
+    pub group: GroupId,
+    /// As in [`Committed::index`].
+    pub index: u64,
+    /// The [keys](proto::machine::Applied::wakes) of the records whose actors must read them again.
+    pub wakes: Arc<[Vec<u8>]>,
+    pub has_events: bool,
 }
 
 /// A position in a group's event log. The default is before the first event.
@@ -252,6 +263,11 @@ pub trait Ledger: Send + Sync + 'static {
     /// does so when the next append or heartbeat tells it of their commit: up to 75 ms after the
     /// leader, or 150 ms on a busy node.
     fn applied(&self) -> watch::Receiver<()>;
+
+    /// Subscribes to the commands that this node proposes, in the order in which it applies them.
+    /// They are all commands of its terms as a leader. No other node reports the same command, and
+    /// neither does a replay of the log. A subscriber that falls far behind loses the oldest.
+    fn applied_commands(&self) -> broadcast::Receiver<AppliedCommand>;
 
     /// Returns a watch on the groups that this node leads. A ledger that has stopped leads none.
     fn leadership(&self) -> watch::Receiver<Leadership>;

@@ -43,8 +43,8 @@ mod task_monitor;
 mod tests;
 
 pub use contract::{
-    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedEvent, LoggedPage, Reach,
-    Refused, Selected, Selector, Term,
+    AppliedCommand, BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedEvent,
+    LoggedPage, Reach, Refused, Selected, Selector, Term,
 };
 pub use pace::Pace;
 pub use partitions::Partitions;

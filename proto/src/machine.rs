@@ -109,6 +109,9 @@ pub struct Applied {
     pub archived: Vec<(Vec<u8>, Vec<u8>)>,
     /// The records whose subscribers must read them again.
     pub topics: Vec<Topic>,
+    /// The keys of the records whose actors must read them again. It may be left empty if the
+    /// outcome is not wanted.
+    pub wakes: Vec<Vec<u8>>,
 }
 
 /// The encoded values of a state machine at one moment. They never change.

@@ -6,16 +6,14 @@
 
 use super::{Dispatcher, Message, RELEASE_TIMEOUT};
 use crate::penalties::penalise_rider;
-use crate::retry::RETRY_DELAY;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
-use proto::record::{Attempt, Booking, BookingState, Initiator, Key, Trip, TripState};
+use proto::record::{Attempt, Booking, Initiator, Key, Trip, TripState};
 use proto::rpc::{CancelBooking, SearchAgain};
 use proto::{BookingId, Point};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// Timeout for a booking's actor to return its attempts. The actor may be committing a command, and
 /// a cancel does not wait long for that.
@@ -36,28 +34,14 @@ impl Dispatcher {
         let by = if rider.is_some() { Initiator::Rider } else { Initiator::System };
         let command =
             Command::CancelBooking { booking: id, by, reason, attempts, car, region, staff };
-        let outcome = self.store.propose::<Booking>(idempotency, command).await;
-        if let Some(trip) = booking.trip
-            && outcome.as_ref().is_err_and(|refusal| refusal.code.retryable())
-        {
-            // The command may be committed all the same.
-            let recover_trip = Arc::clone(&self.recover_trip);
-            self.env.spawn("recover cancelled trip", async move {
-                sleep(RETRY_DELAY).await;
-                recover_trip(trip);
-            });
-        }
-        let cancelled = outcome?;
+        let cancelled: Booking = self.store.propose(idempotency, command).await?;
         if rider.is_some() {
             penalise_rider(&self.env, &self.store, id);
         }
-        if let Some(trip) = cancelled.trip {
-            // The search ended with the assignment. The trip's actor releases the driver, and
-            // collects the fee.
-            (self.recover_trip)(trip);
+        if cancelled.trip.is_some() {
+            // The search ended with the assignment. The trip's actor releases the driver.
             return Ok(cancelled);
         }
-        self.stop_search(id);
         match timeout(RELEASE_TIMEOUT, self.offers.release_all(&cancelled)).await {
             Ok(()) => Ok(cancelled),
             Err(_) => {
@@ -81,26 +65,7 @@ impl Dispatcher {
         let attempts = self.current_attempts(booking).await;
         let replacement = self.env.booking_id(booking.slot());
         let command = Command::SearchAgain { booking, replacement, attempts };
-        let next = self.store.propose::<Booking>(idempotency, command).await?;
-        // First, so that a driver with an offer of the old booking is free for the new one.
-        self.clean_up_cancelled(booking).await;
-        self.recover(next.id);
-        Ok(next)
-    }
-
-    /// Stops the search and the trip of a booking, if a trip that came back from a phone, an edit
-    /// or a new search has cancelled it. Nothing depends on it: a lost message only delays the
-    /// release of drivers.
-    pub(crate) async fn clean_up_cancelled(&self, id: BookingId) {
-        let Ok(booking) = self.store.booking(id).await else { return };
-        if !matches!(booking.state, BookingState::Cancelled { .. }) {
-            return;
-        }
-        self.stop_search(id);
-        if let Some(trip) = booking.trip {
-            (self.recover_trip)(trip);
-        }
-        let _late = timeout(RELEASE_TIMEOUT, self.offers.release_all(&booking)).await;
+        self.store.propose(idempotency, command).await
     }
 
     /// Returns the attempts so far, if the booking's actor runs here and responds in time.

@@ -17,7 +17,6 @@ use proto::record::Booking;
 use proto::record::command::Command;
 use proto::rpc::{ClaimResponse, GetDriver, HoldResponse, LastPosition, OfferTo};
 use proto::{DriverId, WallMs};
-use tokio::sync::oneshot;
 
 /// Explains why the booking's record has refused an offer. Staff may offer to any driver, so that
 /// is rare.
@@ -42,7 +41,7 @@ impl Dispatcher {
         {
             first.map_err(for_staff)?;
             let booking = self.store.booking(id).await?;
-            return self.send_manual_offer(booking, driver).await;
+            return self.await_delivery(booking, driver).await;
         }
         check_searching(&booking)?;
         let mut chosen = self.offers.check_driver(&booking, driver, now).await?;
@@ -61,33 +60,24 @@ impl Dispatcher {
         let attempt = attempts.last().map_or(booking.attempt, |row| row.number).max(1);
         let offer = self.offers.create(&booking, chosen, attempt);
         let command = Command::OfferStart { offer: offer.clone(), attempts };
-        let offered =
-            self.offers.record(&offer, idempotency, command, || true).await.map_err(for_staff)?;
-        self.send_manual_offer(offered, driver).await
+        let offered = self.offers.record(&offer, idempotency, command).await.map_err(for_staff)?;
+        self.await_delivery(offered, driver).await
     }
 
-    /// Sends the recorded offer to its driver. If it has ended, returns the booking as it is.
-    ///
-    /// A repeated request sends it again, which does no harm. The offer may have been committed
-    /// after its first request had given up, and then nobody has sent it.
-    async fn send_manual_offer(
-        &self,
-        offered: Booking,
-        driver: DriverId,
-    ) -> Result<Booking, Refusal> {
+    /// Waits until the booking's actor has sent the recorded offer to its driver. If the offer has
+    /// ended, returns the booking as it is.
+    async fn await_delivery(&self, offered: Booking, driver: DriverId) -> Result<Booking, Refusal> {
         let id = offered.id;
-        let offer = pending(&offered).find(|offer| offer.driver == driver).cloned();
+        let offer = pending(&offered).find(|offer| offer.driver == driver).map(|offer| offer.id);
         let Some(offer) = offer else { return Ok(offered) };
-        let (reply, response) = oneshot::channel();
-        let message = Message::ManualOffer(Box::new(offer), reply);
-        if !self.actors.send_if_running(id, message) {
-            // A new search sends the offers that the record has.
-            self.recover(id);
-        }
-        match response.await {
-            Ok(Some(HoldResponse::Held)) => Ok(offered),
-            Ok(Some(HoldResponse::Busy)) => Err(Code::DriverBusy.into()),
-            Ok(Some(HoldResponse::Gone) | None) | Err(_) => {
+        let response = match self.actors.call(id, |reply| Message::Delivery(offer, reply)).await {
+            Ok(Some(delivery)) => delivery.await.ok().flatten(),
+            Ok(None) | Err(_) => None,
+        };
+        match response {
+            Some(HoldResponse::Held) => Ok(offered),
+            Some(HoldResponse::Busy) => Err(Code::DriverBusy.into()),
+            Some(HoldResponse::Gone) | None => {
                 // The search may have ended meanwhile, or continues on another node.
                 check_searching(&self.store.booking(id).await.map_err(Refusal::after_effect)?)?;
                 let detail = "the offer is recorded, but may not have reached the driver; repeat \

@@ -1,7 +1,7 @@
 //! The dispatch actor finds a driver for one booking. The state machine [`Dispatch`] decides, and
 //! the actor does the I/O. Assignments and cancellations bypass the actor and go directly to the
-//! ledger. The actor is then told that the booking is *resolved* (assigned, cancelled or expired),
-//! and stops.
+//! ledger. The actor is then woken, finds that the booking is *resolved* (assigned, cancelled or
+//! expired), and stops.
 
 mod advice;
 mod cancel;
@@ -18,10 +18,10 @@ use crate::env::Env;
 use crate::infra::Infra;
 use crate::load_shedding::{BookingPermit, LoadShedder};
 use crate::peers::Peers;
-use crate::retry::{BACKOFF, RETRY_DELAY};
+use crate::retry::BACKOFF;
 use crate::stages::DispatchPart;
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, OnRepair, ReplySender};
 use crate::supply::search::SearchPurpose;
 use candidates::{BookingSearch, Matcher};
 use domain::matching::dispatch::{
@@ -34,22 +34,22 @@ use domain::seeded_bugs::SeededBug;
 use futures_util::future::join;
 use ledger::Partitions;
 use membership::View;
-use offer::Offers;
+use offer::{Delivery, Offers, SentOffers};
 use proto::backoff::Backoff;
 use proto::code::Refusal;
 use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
 use proto::record::positions::cell::Candidate;
 use proto::record::rides::itinerary::SharingMode;
-use proto::record::{Attempt, Booking, BookingState, Key, Offer};
+use proto::record::{Attempt, Booking, BookingState, Key};
 use proto::rpc::{CreateBooking, HoldResponse, OfferFailure, Withdraw};
-use proto::{BookingId, Code, GroupId, MonoMs, OfferId, Point, TripId};
+use proto::{BookingId, GroupId, MonoMs, OfferId, Point};
 use reassign::ReassignActor;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-use tracing::{debug, warn};
+use tracing::debug;
 use waiting_cars::WaitingCars;
 
 /// How long to wait until the drivers of a booking's ended offers are released. It covers one try,
@@ -61,25 +61,15 @@ const RELEASE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// holding a permit. No timer enforces this: the actor checks it at each event.
 const PERMIT_TIMEOUT_MS: u64 = 2_000;
 
-/// The channel that tells an operator whether their offer has reserved the driver. It carries
-/// `None` if the driver's actor did not respond.
-type HoldReplySender = oneshot::Sender<Option<HoldResponse>>;
-
 pub(crate) enum Message {
-    /// The booking has just been created.
-    Begin(Box<Booking>, BookingPermit),
-    /// Resume the search from the booking's stored record. Sent when this node becomes the
-    /// partition's leader, or when the booking must search again.
-    Recover,
+    /// The booking has just been created, and counts against the node's limit on new bookings.
+    Admitted(BookingPermit),
     /// An event for the state machine.
     Event(Event),
-    /// An operator has offered the booking to a driver of their choice. The offer is recorded.
-    ManualOffer(Box<Offer>, HoldReplySender),
+    /// Return how the delivery of an operator's offer goes. `None` if the search has ended.
+    Delivery(OfferId, ReplySender<Option<Delivery>>),
     /// A driver has become free.
-    Wake(Candidate),
-    /// The booking no longer needs a driver. Contains the winning offer, or `None` if the booking
-    /// was cancelled or has expired.
-    BookingResolved(Option<OfferId>),
+    DriverFreed(Candidate),
     /// A timer has fired. Contains the time for which it was set.
     Timer(MonoMs),
     /// Mark the booking as expired, because no driver was found. Also sent to retry after a failed
@@ -111,7 +101,6 @@ pub(crate) struct DispatchActor {
     peers: Arc<Peers>,
     matcher: Arc<Matcher>,
     explanations: Arc<dyn Explanations>,
-    reassigns: Arc<Mailboxes<ReassignActor>>,
 }
 
 struct ActiveSearch {
@@ -124,11 +113,7 @@ struct ActiveSearch {
     /// When the earliest pending timer fires. It prevents duplicate timers for one deadline.
     due_at: Option<MonoMs>,
     expire_backoff: Backoff,
-    /// An operator's manual offer that is about to be sent, and the channel on which the operator
-    /// awaits the result.
-    manual: Option<(OfferId, HoldReplySender)>,
-    /// True once the end of the search is committed, and `BookingResolved` is in the mailbox.
-    is_resolved: bool,
+    sent: SentOffers,
     /// `Unassigned` until the booking gets a driver.
     end: SearchEnd,
 }
@@ -144,35 +129,23 @@ impl Actor for DispatchActor {
     type Key = BookingId;
     type Message = Message;
     const KIND: ActorKind = ActorKind::Dispatch;
-    const ON_RESTART: Option<Message> = Some(Message::Recover);
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         match message {
-            Message::Begin(booking, permit) if self.running.is_none() => {
-                self.permit = Some((permit, self.env.clock.mono().plus_ms(PERMIT_TIMEOUT_MS)));
-                self.begin(ctx, *booking).await;
+            // Both messages may come before the wake of their command, or after it.
+            Message::Admitted(permit) => {
+                self.reconcile(ctx).await;
+                if self.running.as_ref().is_some_and(|it| !it.dispatch.is_idle()) {
+                    self.permit = Some((permit, self.env.clock.mono().plus_ms(PERMIT_TIMEOUT_MS)));
+                }
             }
-            Message::Recover if self.running.is_none() => self.recover(ctx).await,
-            Message::Begin(..) | Message::Recover => {}
+            Message::Delivery(offer, reply) => {
+                self.reconcile(ctx).await;
+                let delivery = self.running.as_ref().and_then(|it| it.sent.delivery(offer));
+                let _caller_gone = reply.send(Ok(delivery));
+            }
             Message::Event(event) => self.step(ctx, event).await,
-            Message::ManualOffer(offer, reply) => {
-                if let Some(running) = &mut self.running {
-                    running.manual = Some((offer.id, reply));
-                }
-                self.step(ctx, Event::ManualOffer(*offer)).await;
-            }
-            Message::Wake(candidate) => self.car_became_free(ctx, candidate).await,
-            Message::BookingResolved(winner) => {
-                if winner.is_some()
-                    && let Some(running) = &mut self.running
-                {
-                    running.end = SearchEnd::Assigned;
-                    self.env.counters.assignments.add(1);
-                    let Env { stages, clock, .. } = &*self.env;
-                    stages.assigned(clock.wall().since(running.booking.opened_at));
-                }
-                self.step(ctx, Event::BookingResolved(winner)).await;
-            }
+            Message::DriverFreed(candidate) => self.car_became_free(ctx, candidate).await,
             Message::Timer(at) => {
                 if let Some(running) = &mut self.running
                     && running.due_at == Some(at)
@@ -195,6 +168,29 @@ impl Actor for DispatchActor {
         }
     }
 
+    async fn reconcile(&mut self, ctx: &Context<Self>) -> bool {
+        match (&self.running, self.store.read_live::<Booking>(Key::Booking(self.id))) {
+            (None, Some(booking)) if booking.state.is_searching() => self.begin(ctx, booking).await,
+            // Without its record, a search cannot tell which driver has won, and releases nobody.
+            (None, _) | (_, None) => {
+                self.running = None;
+                ctx.stop_when_drained();
+                return false;
+            }
+            (Some(running), Some(booking)) if booking.state.is_searching() => {
+                let missing = running.sent.missing(&booking);
+                if missing.is_empty() {
+                    return false;
+                }
+                for offer in missing {
+                    self.step(ctx, Event::OfferFound(offer)).await;
+                }
+            }
+            (Some(_), Some(booking)) => self.resolve(ctx, booking).await,
+        }
+        true
+    }
+
     /// If the actor stops in mid-search, for example after a change of leader, saves which drivers
     /// it has considered, so that the search can still be explained later.
     fn stopped(&mut self) {
@@ -203,7 +199,7 @@ impl Actor for DispatchActor {
         }
     }
 
-    fn booking(&self, _: &Message) -> Option<BookingId> {
+    fn booking(&self, _: Option<&Message>) -> Option<BookingId> {
         Some(self.id)
     }
 
@@ -213,39 +209,36 @@ impl Actor for DispatchActor {
 }
 
 impl DispatchActor {
-    /// Reads the booking from the ledger, and resumes its search if it still needs a driver.
-    async fn recover(&mut self, ctx: &Context<Self>) {
-        match self.store.booking(self.id).await {
-            Ok(booking) if booking.state.is_searching() => {
-                self.begin(ctx, booking).await;
-            }
-            Ok(booking) => {
-                // An assigned booking may have a pending offer to a better driver. The reassign
-                // actor handles that offer.
-                let is_assigned = matches!(booking.state, BookingState::Assigned { .. });
-                if is_assigned && booking::pending(&booking).next().is_some() {
-                    self.reassigns.send(self.id, reassign::Message::Recover);
-                }
-                ctx.stop_when_drained();
-            }
-            Err(refusal) if refusal.code == Code::NotOwner => {
-                // The current leader of the partition recovers the booking.
-                ctx.stop_when_drained();
-            }
-            Err(refusal) if refusal.code.retryable() => {
-                ctx.send_after(RETRY_DELAY, Message::Recover);
-            }
-            Err(refusal) => {
-                warn!(
-                    booking = %self.id, error = %refusal,
-                    "failed to recover a booking; its dispatch stops"
-                );
-                ctx.stop_when_drained();
-            }
+    /// Ends the search, and releases the drivers of all offers but the one that has won.
+    async fn resolve(&mut self, ctx: &Context<Self>, booking: Booking) {
+        // The trip may have ended or changed its driver since, so the booking's state cannot tell.
+        let mut offers = booking.offers.iter().map(|(offer, _)| offer.id);
+        let winner = offers.find(|offer| booking::trip_of_offer(&booking, *offer).is_some());
+        if winner.is_some()
+            && let Some(running) = &mut self.running
+        {
+            running.end = SearchEnd::Assigned;
+            let Env { stages, clock, counters, .. } = &*self.env;
+            counters.assignments.add(1);
+            stages.assigned(clock.wall().since(running.booking.opened_at));
         }
+        if booking.state == BookingState::Expired {
+            // A hold that timed out may have been stored. A cancellation releases those itself.
+            let offers = self.offers.clone();
+            ctx.spawn(async move {
+                let _late = timeout(RELEASE_TIMEOUT, offers.release_all(&booking)).await;
+            });
+        }
+        self.step(ctx, Event::BookingResolved(winner)).await;
     }
 
     async fn begin(&mut self, ctx: &Context<Self>, booking: Booking) {
+        // A driver with an offer of the booking that this one replaces must be free for this one.
+        let replaced = booking.replaces.filter(|_| booking.attempt == 0);
+        let replaced = replaced.and_then(|id| self.store.read_live::<Booking>(Key::Booking(id)));
+        if let Some(replaced) = replaced.filter(|it| it.trip.is_none()) {
+            let _late = timeout(RELEASE_TIMEOUT, self.offers.release_all(&replaced)).await;
+        }
         let now = self.env.clock.mono();
         // Choose the clock for the booking's age, which decides when it expires. A scheduled ride
         // must survive a false jump of the wall clock, so it uses `trusted()`, which ignores
@@ -291,8 +284,7 @@ impl DispatchActor {
             term,
             due_at: None,
             expire_backoff: BACKOFF,
-            manual: None,
-            is_resolved: false,
+            sent: SentOffers::default(),
             end: SearchEnd::Unassigned,
         });
         self.perform_effects(ctx, effects).await;
@@ -361,17 +353,11 @@ impl DispatchActor {
                     self.record_offer(ctx, running, candidate, attempt);
                 }
                 Effect::Hold(offer) => {
-                    let manual = self
-                        .running
-                        .as_mut()
-                        .and_then(|it| it.manual.take_if(|(id, _)| *id == offer.id));
-                    self.offers.spawn_send(ctx, *offer, |offer, response| {
-                        let _caller_gone = manual.map(|(_, reply)| reply.send(response));
-                        Event::HoldCompleted(offer, response)
-                    });
+                    let Some(ActiveSearch { sent, .. }) = &mut self.running else { return };
+                    self.offers.spawn_send(ctx, sent, *offer, Event::HoldCompleted);
                 }
                 Effect::EndOffer(offer, cause) => {
-                    self.offers.record_end(self.id, offer, cause).await;
+                    self.offers.record_end(ctx, self.id, offer, cause).await;
                 }
                 Effect::Release(driver, offer) => {
                     ctx.spawn(self.offers.clone().try_release(driver, offer))
@@ -467,62 +453,19 @@ impl DispatchActor {
         let offer = self.offers.create(&running.booking, candidate, attempt);
         let command =
             Command::OfferStart { offer: offer.clone(), attempts: self.attempts(running) };
-        let id = self.id;
-        let driver = candidate.driver;
-        self.offers.spawn_record(ctx, offer, command, move |offers, ctx, recorded| {
-            if matches!(recorded, Err(Code::BookingEnded | Code::BookingAssigned)) {
-                // The booking needs no driver any more, but `BookingResolved` may have been lost.
-                // Send `Expire`, which leaves such a booking unchanged, and ends the search.
-                ctx.send(Message::Expire);
-            }
-            let offer = match recorded {
-                // This error can mean that the booking already has an offer to this driver, from a
-                // proposal that timed out but was committed. That offer is unsent, so use it.
-                Err(Code::OfferExpired) => offers.pending_offer_to(id, driver),
-                recorded => recorded.ok(),
-            };
-            ctx.send(Event::OfferRecorded(driver, offer));
-        });
+        self.offers.spawn_record(ctx, offer, command, Event::OfferRecorded);
     }
 
-    /// Marks the booking as expired because no driver was found, and retries until the command is
-    /// committed. If a driver has accepted first, the booking stays assigned. Either way, the
-    /// search ends.
+    /// Marks the booking as expired because no driver was found, and retries until the search has
+    /// ended. If a driver has accepted first, the booking stays assigned.
     async fn expire(&mut self, ctx: &Context<Self>) {
-        let Some(running) = self.running.as_ref().filter(|running| !running.is_resolved) else {
-            return;
-        };
-        let attempts = self.attempts(running);
-        let command = Command::ExpireBooking { booking: self.id, attempts };
-        let expired = self.store.propose::<Booking>(None, command).await;
-        let Some(running) = &mut self.running else { return };
-        match expired {
-            Ok(booking) => {
-                let winner = match booking.state {
-                    BookingState::Assigned { offer, .. } => Some(offer),
-                    BookingState::Scheduled
-                    | BookingState::Open
-                    | BookingState::Offering
-                    | BookingState::Cancelled { .. }
-                    | BookingState::Expired
-                    | BookingState::Completed
-                    | BookingState::Paid => None,
-                };
-                running.is_resolved = true;
-                ctx.send(Message::BookingResolved(winner));
-                if winner.is_none() {
-                    // An offer may have been committed without this actor learning of it, so
-                    // release the drivers of all offers in the record.
-                    let offers = self.offers.clone();
-                    ctx.spawn(async move {
-                        let _late = timeout(RELEASE_TIMEOUT, offers.release_all(&booking)).await;
-                    });
-                }
-            }
-            Err(refusal) => {
-                debug!(error = %refusal, "failed to expire a booking, retrying");
-                ctx.send_after(running.expire_backoff.next_delay(), Message::Expire);
-            }
+        let Some(running) = &self.running else { return };
+        let command = Command::ExpireBooking { booking: self.id, attempts: self.attempts(running) };
+        if let Err(refusal) = self.store.commit(None, command).await
+            && let Some(running) = &mut self.running
+        {
+            debug!(error = %refusal, "failed to expire a booking, retrying");
+            ctx.send_after(running.expire_backoff.next_delay(), Message::Expire);
         }
     }
 }
@@ -550,22 +493,17 @@ fn withdraw(peers: &Arc<Peers>, booking: BookingId, circle: Circle, end: SearchE
     }
 }
 
-/// Tells a trip's actor to reload the trip and do any pending work. A callback avoids a dependency
-/// cycle with the module `trip`.
-pub(crate) type RecoverTrip = Arc<dyn Fn(TripId) + Send + Sync>;
-
 /// The entry point to this node's dispatch actors, which find a booking's driver, and its reassign
 /// actors, which look for a better driver afterwards.
 pub(crate) struct Dispatcher {
-    actors: Arc<Mailboxes<DispatchActor>>,
-    reassigns: Arc<Mailboxes<ReassignActor>>,
+    pub(crate) actors: Arc<Mailboxes<DispatchActor>>,
+    pub(crate) reassigns: Arc<Mailboxes<ReassignActor>>,
     offers: Offers,
     env: Arc<Env>,
     store: Arc<Store>,
     explanations: Arc<dyn Explanations>,
     shedder: Arc<LoadShedder>,
     serves: CityPredicate,
-    recover_trip: RecoverTrip,
     pub(crate) waiting_cars: WaitingCars,
 }
 
@@ -575,13 +513,11 @@ impl Dispatcher {
         matcher: &Arc<Matcher>,
         explanations: Arc<dyn Explanations>,
         serves: CityPredicate,
-        recover_trip: RecoverTrip,
     ) -> Arc<Self> {
-        let reassigns = ReassignActor::mailboxes(infra, matcher.clone(), recover_trip.clone());
+        let reassigns = ReassignActor::mailboxes(infra, matcher.clone());
         let actors = infra.mailboxes({
             let matcher = matcher.clone();
             let explanations = explanations.clone();
-            let reassigns = reassigns.clone();
             move |infra, id| DispatchActor {
                 id,
                 running: None,
@@ -592,7 +528,6 @@ impl Dispatcher {
                 peers: infra.peers.clone(),
                 matcher: matcher.clone(),
                 explanations: explanations.clone(),
-                reassigns: reassigns.clone(),
             }
         });
         Arc::new(Self {
@@ -604,12 +539,11 @@ impl Dispatcher {
             explanations,
             shedder: matcher.shedder.clone(),
             serves,
-            recover_trip,
             waiting_cars: WaitingCars::default(),
         })
     }
 
-    /// Creates a booking, and starts its search for a driver.
+    /// Creates a booking.
     pub(crate) async fn create(
         &self,
         rpc: CreateBooking,
@@ -622,54 +556,35 @@ impl Dispatcher {
             None => Command::CreateBooking { booking: id, rider, draft },
         };
         let booking: Booking = self.store.propose(idempotency, command).await?;
-        if let Some(old) = replaces {
-            // Clean up before the new search starts, so that a driver with an offer of the old
-            // booking is free for the new one.
-            Box::pin(self.clean_up_cancelled(old)).await;
-        }
-        if !booking.state.is_searching() {
-            // A scheduled booking gets its actor only when it is due.
-        } else if booking.id == id && replaces.is_none() {
-            // The booking has the id generated above, so this request created it and `booking` is
-            // up to date. A repeated request gets the first response, which may be stale.
-            self.env.stage_ended(booking.id, DispatchPart::Create, received_us, "OK");
-            self.actors
-                .send(id, Message::Begin(Box::new(booking.clone()), self.shedder.booking_permit()));
-        } else if !self.has_actor(booking.id) {
-            // Start from the stored record, because `booking` may be stale. Either this is a
-            // repeated request, whose first try may have timed out before it started the search, or
-            // this is a replacement booking, which may have changed during the clean-up.
-            self.recover(booking.id);
+        // A repeated request gets the first response, whose booking has another id.
+        if booking.id == id && booking.state.is_searching() && replaces.is_none() {
+            self.env.stage_ended(id, DispatchPart::Create, received_us, "OK");
+            self.actors.send(id, Message::Admitted(self.shedder.booking_permit()));
         }
         Ok(booking)
     }
 
-    /// Returns true if a booking has a dispatch actor or a reassign actor.
-    pub(crate) fn has_actor(&self, id: BookingId) -> bool {
-        self.actors.contains(id) || self.reassigns.contains(id)
-    }
-
-    /// Ends a booking's search, because the driver who accepted `offer` has been assigned.
-    pub(crate) fn booking_assigned(&self, id: BookingId, offer: OfferId) {
-        self.actors.send_if_running(id, Message::BookingResolved(Some(offer)));
-    }
-
-    /// Tells a booking's dispatch actor that a driver is no longer needed.
-    pub(crate) fn stop_search(&self, id: BookingId) {
-        self.actors.send_if_running(id, Message::BookingResolved(None));
+    /// Wakes the actors of a booking. It needs a dispatch actor while it searches, and a reassign
+    /// actor while it has a driver and an offer to another one.
+    pub(crate) fn wake(&self, id: BookingId, on_repair: &OnRepair) {
+        let booking = self.store.read_live::<Booking>(Key::Booking(id));
+        let is_searching = booking.as_ref().is_some_and(|it| it.state.is_searching());
+        self.actors.wake(id, on_repair, || is_searching);
+        let has_offer = booking.is_some_and(|it| booking::pending(&it).next().is_some());
+        self.reassigns.wake(id, on_repair, || has_offer && !is_searching);
     }
 
     /// Tells the booking's dispatch actor, or else its reassign actor, that an offer has ended.
     pub(crate) fn offer_ended(&self, id: BookingId, offer: OfferId, reason: OfferFailure) {
         if !self.actors.send_if_running(id, Event::OfferEnded(offer, reason).into()) {
-            self.reassigns.send_if_running(id, ReassignEvent::OfferEnded(offer, reason).into());
+            self.reassigns.send_if_running(id, ReassignEvent::OfferEnded(offer, reason));
         }
     }
 
     /// Tells a waiting booking that a driver has become free. If the booking no longer searches,
     /// the car's map cell has an outdated entry on its waiting list, and is told to remove it.
-    pub(crate) fn wake(&self, booking: BookingId, car: Candidate) {
-        if !self.actors.send_if_running(booking, Message::Wake(car)) {
+    pub(crate) fn driver_freed(&self, booking: BookingId, car: Candidate) {
+        if !self.actors.send_if_running(booking, Message::DriverFreed(car)) {
             withdraw(&self.offers.peers, booking, Circle::at(car.point), SearchEnd::Unassigned);
         }
     }
@@ -688,26 +603,17 @@ impl Dispatcher {
         }
     }
 
-    /// Opens a booking that is now due, and starts its search. The booking was either scheduled or
-    /// transferred between regions. After a failure, the next recovery scan tries again.
-    pub(crate) fn open_scheduled(self: &Arc<Self>, id: BookingId) {
+    /// Opens a booking that is now due. The booking was either scheduled or transferred between
+    /// regions. After a failure, the next resync tries again.
+    pub(crate) fn open_scheduled(&self, id: BookingId) {
         let Some(booking) = self.store.read_local::<Booking>(Key::Booking(id)) else { return };
         let is_served = (self.serves)(booking.requirements.city);
-        let this = Arc::clone(self);
+        let store = Arc::clone(&self.store);
         self.env.spawn("open scheduled booking", async move {
             let command = Command::OpenBooking { booking: id, is_served };
-            match this.store.propose::<Booking>(None, command).await {
-                Ok(booking) if booking.state.is_searching() => this.recover(id),
-                Ok(_) => {}
-                Err(refusal) => {
-                    debug!(booking = %id, error = %refusal, "failed to start a scheduled booking")
-                }
+            if let Err(refusal) = store.commit(None, command).await {
+                debug!(booking = %id, error = %refusal, "failed to start a scheduled booking");
             }
         });
-    }
-
-    /// Continues the search from the state in the booking's record.
-    pub(crate) fn recover(&self, id: BookingId) {
-        self.actors.send(id, Message::Recover);
     }
 }

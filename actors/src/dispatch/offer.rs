@@ -5,7 +5,7 @@
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::peers::Peers;
-use crate::retry::{BACKOFF_MIN_MS, retry};
+use crate::retry::{BACKOFF, BACKOFF_MIN_MS, retry};
 use crate::stages::{DispatchPart, outcome};
 use crate::store::Store;
 use crate::supervisor::{Actor, Context};
@@ -15,6 +15,8 @@ use domain::matching::{claim, insertion};
 use domain::policy::Policy;
 use domain::rides::booking::{pending, schedule};
 use domain::seeded_bugs::SeededBug;
+use futures_util::FutureExt;
+use futures_util::future::Shared;
 use proto::backoff::Backoff;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency, OfferEndCause};
@@ -23,8 +25,10 @@ use proto::record::rides::itinerary::{JobSpec, SharingMode};
 use proto::record::{Booking, Driver, DriverStatus, Key, Offer};
 use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldResponse};
 use proto::{BookingId, DriverId, OfferId, WallMs};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tracing::debug;
 
 /// How long to retry sending an offer to its driver's actor, in milliseconds. It covers a leader
@@ -35,24 +39,26 @@ const HOLD_TIMEOUT_MS: u32 = 1_000;
 /// The delays between tries of `HoldDriver`. With a lower maximum, hundreds of retrying offers
 /// could flood a node that is already overloaded.
 const HOLD_BACKOFF: Backoff = Backoff::new(BACKOFF_MIN_MS, 400);
-/// The delays between the four tries to record an offer. Each try waits at most a second for the
-/// ledger.
-const RECORD_RETRY_DELAYS: [Duration; 3] = [Duration::from_millis(BACKOFF_MIN_MS); 3];
+/// How long a search waits for the log to show an offer whose outcome is unknown. Then it asks
+/// another driver. If the offer is committed even later, both drivers get theirs.
+const UNKNOWN_OFFER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Calls `record`, and retries while the outcome of the commit is unknown and `is_running` returns
-/// true. [`RECORD_RETRY_DELAYS`] limits the retries.
-///
-/// The ledger may commit an offer after the proposal has timed out. Without a retry, the actor
-/// would not learn of that offer, which would stay unsent and block further offers to the driver. A
-/// stopped actor must not retry, because its successor reads the offers only when it starts.
-async fn retry_until_known<T, F>(
-    record: impl Fn() -> F,
-    is_running: impl Fn() -> bool,
-) -> Result<T, Refusal>
-where
-    F: Future<Output = Result<T, Refusal>>,
-{
-    retry(RECORD_RETRY_DELAYS, record, |refusal| refusal.code == Code::Retry && is_running()).await
+/// The response of a driver's actor to an offer, once there is one. `None` after a timeout.
+pub(super) type Delivery = Shared<oneshot::Receiver<Option<HoldResponse>>>;
+
+/// The offers that one actor has sent. A wake finds the others in the booking's record.
+#[derive(Default)]
+pub(super) struct SentOffers(BTreeMap<OfferId, Delivery>);
+
+impl SentOffers {
+    /// Returns the pending offers of a booking that were not sent.
+    pub(super) fn missing(&self, booking: &Booking) -> Vec<Offer> {
+        pending(booking).filter(|offer| !self.0.contains_key(&offer.id)).cloned().collect()
+    }
+
+    pub(super) fn delivery(&self, offer: OfferId) -> Option<Delivery> {
+        self.0.get(&offer).cloned()
+    }
 }
 
 /// Returns the seats and the deadlines for an offer that is made `now`, to a driver who is `eta_s`
@@ -203,73 +209,79 @@ impl Offers {
         }
     }
 
-    /// Commits `command`, which adds `offer` to the booking's record. Retries a few times while the
-    /// outcome is unknown and `is_running` returns true.
+    /// Commits `command`, which adds `offer` to the booking's record.
     pub(super) async fn record(
         &self,
         offer: &Offer,
         idempotency: Option<Idempotency>,
         command: Command,
-        is_running: impl Fn() -> bool,
     ) -> Result<Booking, Refusal> {
         let Offer { booking, driver, .. } = *offer;
         let began_us = self.env.stage_begins();
-        let propose = || self.store.propose::<Booking>(idempotency, command.clone());
-        let recorded = retry_until_known(propose, is_running).await;
+        let recorded = self.store.propose(idempotency, command).await;
         self.env.stage_ended(booking, DispatchPart::Record(driver), began_us, outcome(&recorded));
         recorded
     }
 
-    /// Runs [`Self::record`] in a background task, which then passes the result to `then`.
-    pub(super) fn spawn_record<A: Actor>(
+    /// Runs [`Self::record`] in a background task. `event` turns the offer, or `None` after a
+    /// failure, into a message for the calling actor.
+    pub(super) fn spawn_record<A: Actor, E: Into<A::Message> + 'static>(
         &self,
         ctx: &Context<A>,
         offer: Offer,
         command: Command,
-        then: impl FnOnce(&Self, &Context<A>, Result<Offer, Code>) + Send + 'static,
+        event: fn(DriverId, Option<Offer>) -> E,
     ) {
         let this = self.clone();
-        let actor = ctx.clone();
-        ctx.spawn(async move {
-            let recorded = this.record(&offer, None, command, || actor.is_running()).await;
-            let recorded =
-                recorded.inspect_err(|error| debug!(%error, "failed to record an offer"));
-            then(&this, &actor, recorded.map(|_| offer).map_err(|refusal| refusal.code));
+        ctx.pipe_to_self(async move {
+            let Err(error) = this.record(&offer, None, command).await else {
+                return event(offer.driver, Some(offer));
+            };
+            debug!(%error, "failed to record an offer");
+            if error.code == Code::Retry {
+                tokio::time::sleep(UNKNOWN_OFFER_TIMEOUT).await;
+            }
+            event(offer.driver, None)
         });
     }
 
-    /// Records that an offer has ended. Returns false if that failed, or if the outcome is unknown.
-    pub(super) async fn record_end(
+    /// Records that an offer has ended. The caller waits only for the first try, so that its next
+    /// offer normally comes later in the log.
+    pub(super) async fn record_end<A: Actor>(
         &self,
+        ctx: &Context<A>,
         booking: BookingId,
         offer: OfferId,
         cause: OfferEndCause,
-    ) -> bool {
+    ) {
         debug!(%offer, ?cause, "ending offer");
-        let command = Command::OfferEnd { booking, offer, fate: cause };
-        let ended = self.store.propose::<Booking>(None, command).await;
-        ended.inspect_err(|error| debug!(%offer, %error, "failed to end an offer")).is_ok()
+        let end = move || Command::OfferEnd { booking, offer, fate: cause };
+        let Err(error) = self.store.commit(None, end()).await else { return };
+        debug!(%offer, %error, "failed to end an offer");
+        let (store, actor) = (Arc::clone(&self.store), ctx.clone());
+        ctx.spawn(async move {
+            let should_retry = |error: &Refusal| error.code.retryable() && actor.is_running();
+            let _stopped = retry(BACKOFF, || store.commit(None, end()), should_retry).await;
+        });
     }
 
-    /// Reads a booking's pending offer to a driver from the local replica.
-    pub(super) fn pending_offer_to(&self, booking: BookingId, driver: DriverId) -> Option<Offer> {
-        let booking: Booking = self.store.read_local(Key::Booking(booking))?;
-        pending(&booking).find(|offer| offer.driver == driver).cloned()
-    }
-
-    /// Sends an offer to its driver in a background task. `event` turns the response into a message
-    /// for the calling actor.
-    pub(super) fn spawn_send<A: Actor, E: Into<A::Message>>(
+    /// Sends an offer to its driver in a background task, and adds it to `sent`. `event` turns the
+    /// response into a message for the calling actor.
+    pub(super) fn spawn_send<A: Actor, E: Into<A::Message> + 'static>(
         &self,
         ctx: &Context<A>,
+        sent: &mut SentOffers,
         offer: Offer,
-        event: impl FnOnce(OfferId, Option<HoldResponse>) -> E + Send + 'static,
+        event: fn(OfferId, Option<HoldResponse>) -> E,
     ) {
-        let this = self.clone();
-        let actor = ctx.clone();
-        ctx.pipe_to_self(
-            async move { event(offer.id, this.send(&offer, || actor.is_running()).await) },
-        );
+        let (delivered, delivery) = oneshot::channel();
+        sent.0.insert(offer.id, delivery.shared());
+        let (this, actor) = (self.clone(), ctx.clone());
+        ctx.pipe_to_self(async move {
+            let response = this.send(&offer, || actor.is_running()).await;
+            let _actor_gone = delivered.send(response);
+            event(offer.id, response)
+        });
     }
 
     /// Sends an offer to the driver's actor. Retries for up to [`DELIVERY_TIMEOUT_MS`], as long as
@@ -303,31 +315,6 @@ mod tests {
     use std::cell::Cell;
     use std::future::ready;
     use tokio::time::timeout;
-
-    /// Simulates recording an offer: the first `unknown` tries return `RETRY`, and later tries
-    /// return `known`. The calling actor stops during try number `stops`. Returns the result and
-    /// the number of tries.
-    async fn record(unknown: u32, known: Result<(), Code>, stops: u32) -> (Result<(), Code>, u32) {
-        let tries = Cell::new(0);
-        let propose = || {
-            tries.set(tries.get() + 1);
-            let outcome = if tries.get() > unknown { known } else { Err(Code::Retry) };
-            ready(outcome.map_err(Refusal::from))
-        };
-        let recorded = retry_until_known(propose, || tries.get() < stops);
-        (recorded.await.map_err(|refusal| refusal.code), tries.get())
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn recording_an_offer_is_retried_while_its_outcome_is_unknown() {
-        let never = u32::MAX;
-        assert_eq!(record(0, Ok(()), never).await, (Ok(()), 1));
-        assert_eq!(record(2, Ok(()), never).await, (Ok(()), 3));
-        let ended = Err(Code::BookingEnded);
-        assert_eq!(record(1, ended, never).await, (ended, 2));
-        assert_eq!(record(never, Ok(()), never).await, (Err(Code::Retry), 4));
-        assert_eq!(record(never, Ok(()), 2).await, (Err(Code::Retry), 2), "the actor has stopped");
-    }
 
     #[tokio::test(start_paused = true)]
     async fn sending_an_offer_to_an_overloaded_node_is_tried_10_to_15_times() {

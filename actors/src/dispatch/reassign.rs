@@ -2,21 +2,20 @@
 //! decides about a better driver.
 //!
 //! It runs until the driver arrives. Most drivers are near and punctual, so their bookings never
-//! get this actor: the scan for open work starts it only when they are overdue. Its state is soft,
+//! get this actor: the resync starts it only when they are overdue. Its state is soft,
 //! except for the offer in progress, which the record contains.
 //!
 //! # Not done
 //! * With a new leader of its partition, a driver who has stalled gets their whole patience again.
 //! * The gain is computed when the better driver is asked, not when they accept.
 
+use super::Dispatcher;
 use super::candidates::Matcher;
-use super::offer::Offers;
-use super::{Dispatcher, RecoverTrip};
+use super::offer::{Offers, SentOffers};
 use crate::env::Env;
 use crate::infra::Infra;
-use crate::retry::RETRY_DELAY;
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, OnRepair};
 use domain::matching::dispatch::cost::BookingFactors;
 use domain::matching::dispatch::{DispatchOptions, RankedCandidate};
 use domain::matching::reassign::{
@@ -26,30 +25,11 @@ use domain::policy::Policy;
 use domain::rides::booking::{accepted_offer, pending, reassign, schedule};
 use ledger::Partitions;
 use proto::record::command::Command;
-use proto::record::{Booking, BookingState, Key, Trip, TripState};
-use proto::{BookingId, Code, GroupId, TripId};
+use proto::record::{Booking, Key, Trip, TripState};
+use proto::{BookingId, GroupId, TripId};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;
-
-pub(crate) enum Message {
-    /// Read the record and continue from it.
-    Recover,
-    /// The previous actor failed, so this one may have missed [`Message::TripAdvanced`].
-    Restarted,
-    /// The booking now has this trip, or still has it.
-    Assigned(TripId),
-    /// A trip of the booking is no longer on its way to the pickup.
-    TripAdvanced(TripId),
-    /// An event for the core.
-    Event(Event),
-}
-
-impl From<Event> for Message {
-    fn from(event: Event) -> Self {
-        Self::Event(event)
-    }
-}
 
 pub(crate) struct ReassignActor {
     id: BookingId,
@@ -59,7 +39,6 @@ pub(crate) struct ReassignActor {
     env: Arc<Env>,
     store: Arc<Store>,
     matcher: Arc<Matcher>,
-    recover_trip: RecoverTrip,
 }
 
 struct ActiveSearch {
@@ -67,58 +46,52 @@ struct ActiveSearch {
     booking: Booking,
     trip: TripId,
     search: ReassignSearch,
+    sent: SentOffers,
 }
 
 impl Actor for ReassignActor {
     type Key = BookingId;
-    type Message = Message;
+    type Message = Event;
     const KIND: ActorKind = ActorKind::Reassign;
-    const ON_RESTART: Option<Message> = Some(Message::Restarted);
 
-    async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
-        match message {
-            Message::Recover => self.recover(ctx).await,
-            Message::Restarted => {
-                self.recover(ctx).await;
-                let trip =
-                    self.running.as_ref().and_then(|it| self.store.read_local(Key::Trip(it.trip)));
-                if let Some(trip) = trip.filter(|trip: &Trip| trip.state != TripState::Assigned) {
-                    ctx.send(Message::TripAdvanced(trip.id));
-                }
-            }
-            Message::Assigned(trip) => {
-                let former = self
-                    .running
-                    .as_ref()
-                    .map(|running| running.trip)
-                    .filter(|former| *former != trip);
-                if let Some(former) = former {
-                    self.env.counters.reassignments.add(1);
-                    // The old trip's driver must be released. If this message is lost, the scan for
-                    // open work finds the trip.
-                    (self.recover_trip)(former);
-                    debug!(%trip, "booking reassigned to a better driver");
-                }
-                if former.is_some() || self.running.is_none() {
-                    self.recover(ctx).await;
-                }
-            }
-            // The end of an earlier trip does not affect the current one.
-            Message::TripAdvanced(trip)
-                if self.running.as_ref().is_some_and(|it| it.trip == trip) =>
-            {
-                let booking: Option<Booking> = self.store.read_local(Key::Booking(self.id));
-                match driver_kept_event(trip, booking.and_then(|booking| booking.trip)) {
-                    Some(event) => self.step(ctx, event).await,
-                    None => self.recover(ctx).await,
-                }
-            }
-            Message::TripAdvanced(_) => {}
-            Message::Event(event) => self.step(ctx, event).await,
-        }
+    async fn handle(&mut self, ctx: &Context<Self>, event: Event) {
+        let Some(running) = &mut self.running else { return };
+        let mut effects = Vec::new();
+        running.search.step(self.env.clock.mono(), event, &mut effects);
+        self.perform_effects(ctx, effects).await;
     }
 
-    fn booking(&self, _: &Message) -> Option<BookingId> {
+    async fn reconcile(&mut self, ctx: &Context<Self>) -> bool {
+        // A trip also moves on when the driver who was asked takes the booking, and `Kept` would
+        // release that driver. So the booking is read second, and must still name the trip.
+        let trip = self.running.as_ref().and_then(|it| self.store.read_live(Key::Trip(it.trip)));
+        let has_moved_on = trip.is_none_or(|trip: Trip| trip.state != TripState::Assigned);
+        let Some(booking) = self.store.read_live::<Booking>(Key::Booking(self.id)) else {
+            self.running = None;
+            ctx.stop_when_drained();
+            return false;
+        };
+        let Some(running) = self.running.as_ref().filter(|it| booking.trip == Some(it.trip)) else {
+            let is_reassigned = self.running.take().is_some();
+            if is_reassigned {
+                self.env.counters.reassignments.add(1);
+                debug!("booking reassigned to a better driver");
+            }
+            let has_offer = pending(&booking).next().is_some();
+            let trip = booking.trip.and_then(|id| self.store.read_live::<Trip>(Key::Trip(id)));
+            match trip.filter(|trip| has_offer || needs_watch(&self.store, trip)) {
+                Some(trip) => self.begin(ctx, booking, &trip).await,
+                None => ctx.stop_when_drained(),
+            }
+            return is_reassigned || has_offer;
+        };
+        let missing = running.sent.missing(&booking).pop().map(Event::OfferFound);
+        let Some(event) = has_moved_on.then_some(Event::Kept).or(missing) else { return false };
+        self.handle(ctx, event).await;
+        true
+    }
+
+    fn booking(&self, _: Option<&Event>) -> Option<BookingId> {
         Some(self.id)
     }
 
@@ -128,11 +101,7 @@ impl Actor for ReassignActor {
 }
 
 impl ReassignActor {
-    pub(super) fn mailboxes(
-        infra: &Infra,
-        matcher: Arc<Matcher>,
-        recover_trip: RecoverTrip,
-    ) -> Arc<Mailboxes<Self>> {
+    pub(super) fn mailboxes(infra: &Infra, matcher: Arc<Matcher>) -> Arc<Mailboxes<Self>> {
         infra.mailboxes(move |infra, id| Self {
             id,
             running: None,
@@ -140,23 +109,11 @@ impl ReassignActor {
             env: infra.env.clone(),
             store: infra.store.clone(),
             matcher: matcher.clone(),
-            recover_trip: recover_trip.clone(),
         })
     }
 
-    /// Starts from the booking's record.
-    async fn recover(&mut self, ctx: &Context<Self>) {
-        self.running = None;
-        let booking = match self.store.booking(self.id).await {
-            Ok(booking) => booking,
-            Err(refusal) if refusal.code.retryable() && refusal.code != Code::NotOwner => {
-                return recover_later(ctx);
-            }
-            Err(_) => return ctx.stop_when_drained(),
-        };
-        let BookingState::Assigned { driver, trip, .. } = booking.state else {
-            return ctx.stop_when_drained();
-        };
+    /// Begins to watch the booking's current trip.
+    async fn begin(&mut self, ctx: &Context<Self>, booking: Booking, trip: &Trip) {
         let Env { clock, policy, .. } = &*self.env;
         let policy = Policy::clone(&policy.load().of(&booking));
         let now = clock.wall();
@@ -166,8 +123,6 @@ impl ReassignActor {
         // One who is overdue already is judged by their progress.
         let on_time = won.filter(|offer| is_for_now && now < offer.spec.pickup_by);
         let driven_ms = on_time.map_or(u64::MAX, |offer| now.since(offer.created_at));
-        let is_next =
-            self.store.read_local(Key::Trip(trip)).is_some_and(|it: Trip| it.after.is_some());
         let is_scheduled = schedule::is_booked_ahead(&booking);
         let start = InitialState {
             may_replace: may_replace(&policy, self.env.scope_of(self.id.slot()), &booking),
@@ -176,7 +131,7 @@ impl ReassignActor {
             passed_over: reassign::passed_over(&booking).collect(),
             pending: pending(&booking).next().cloned(),
             window_ms: window_ms(&policy, driven_ms),
-            is_next: is_next && is_for_now,
+            is_next: trip.after.is_some() && is_for_now,
             due_in_ms: won.map_or(0, |offer| offer.spec.pickup_by.since(now)),
             grace_ms: grace_ms(&policy, &booking),
             factors: BookingFactors {
@@ -187,16 +142,10 @@ impl ReassignActor {
             },
         };
         let mut effects = Vec::new();
-        debug!(%driver, "reassignment search started");
+        debug!(driver = %trip.driver, "reassignment search started");
         let search = ReassignSearch::begin(clock.mono(), policy, start, &mut effects);
-        self.running = Some(ActiveSearch { booking, trip, search });
-        self.perform_effects(ctx, effects).await;
-    }
-
-    async fn step(&mut self, ctx: &Context<Self>, event: Event) {
-        let Some(running) = &mut self.running else { return };
-        let mut effects = Vec::new();
-        running.search.step(self.env.clock.mono(), event, &mut effects);
+        self.running =
+            Some(ActiveSearch { booking, trip: trip.id, search, sent: SentOffers::default() });
         self.perform_effects(ctx, effects).await;
     }
 
@@ -230,18 +179,19 @@ impl ReassignActor {
                 Effect::RecordOffer { candidate, attempt, changes_max } => {
                     self.record_offer(ctx, running, candidate, attempt, changes_max);
                 }
-                Effect::Hold(offer) => self.offers.spawn_send(ctx, *offer, Event::HoldCompleted),
+                Effect::Hold(offer) => {
+                    let Some(ActiveSearch { sent, .. }) = &mut self.running else { return };
+                    self.offers.spawn_send(ctx, sent, *offer, Event::HoldCompleted);
+                }
                 Effect::EndOffer(offer, cause) => {
-                    if !self.offers.record_end(self.id, offer, cause).await {
-                        recover_later(ctx);
-                    }
+                    self.offers.record_end(ctx, self.id, offer, cause).await;
                 }
                 Effect::Release(driver, offer) => {
                     ctx.spawn(self.offers.clone().try_release(driver, offer))
                 }
                 Effect::WakeAt(at) => {
                     let delay = Duration::from_millis(at.since(self.env.clock.mono()));
-                    ctx.send_after(delay, Event::Tick.into());
+                    ctx.send_after(delay, Event::Tick);
                 }
                 Effect::Finish => {
                     debug!("reassignment search finished");
@@ -253,12 +203,7 @@ impl ReassignActor {
     }
 
     fn locate_driver(&self, ctx: &Context<Self>, running: &ActiveSearch) {
-        let trip = self.store.read_local::<Trip>(Key::Trip(running.trip));
-        let Some(trip) = trip.filter(|trip| trip.state == TripState::Assigned) else {
-            // This actor has missed the message, and would otherwise watch for ever.
-            ctx.send(Message::TripAdvanced(running.trip));
-            return;
-        };
+        let Some(trip) = self.store.read_live::<Trip>(Key::Trip(running.trip)) else { return };
         if is_abandoned(&self.env, &trip) {
             ctx.send(Event::Kept);
             return;
@@ -282,27 +227,8 @@ impl ReassignActor {
         let offer = self.offers.create(&running.booking, candidate, attempt);
         let rest_ms = self.env.policy.load().of(&running.booking).reassign_rest_ms;
         let command = Command::Reassign { offer: offer.clone(), max, rest_ms };
-        let (id, store) = (self.id, Arc::clone(&self.store));
-        let has_pending_offer = move || {
-            store.read_local(Key::Booking(id)).is_some_and(|it| pending(&it).next().is_some())
-        };
-        self.offers.spawn_record(ctx, offer, command, move |_, ctx, recorded| match recorded {
-            Err(code) if code.retryable() => recover_later(ctx), // It may have been recorded.
-            // An earlier offer was committed after this actor had given up on it. That offer is
-            // unsent, and blocks all others until it ends.
-            Err(Code::OfferExpired) if has_pending_offer() => ctx.send(Message::Recover),
-            recorded => ctx.send(Event::OfferRecorded(candidate.driver, recorded.ok())),
-        });
+        self.offers.spawn_record(ctx, offer, command, Event::OfferRecorded);
     }
-}
-
-/// Returns the event for the core after a trip has moved, if its booking keeps the driver.
-///
-/// `current` is the booking's trip now. If it is another one, the driver who was asked has the
-/// booking, and a release would free them during their trip. That happens if the actor was not told
-/// of the change, because the outcome of `Assign` was unknown at first.
-fn driver_kept_event(moved: TripId, current: Option<TripId>) -> Option<Event> {
-    (current == Some(moved)).then_some(Event::Kept)
 }
 
 /// Returns true if the rider of an assigned trip may have left long ago, so that another car would
@@ -312,58 +238,28 @@ fn is_abandoned(env: &Env, trip: &Trip) -> bool {
         || (env.recovered_at)().is_some_and(|at| trip.id.created_at() < at)
 }
 
-/// Reads the record again after a pause, because the outcome of a command is unknown.
-fn recover_later(ctx: &Context<ReassignActor>) {
-    ctx.send_after(RETRY_DELAY, Message::Recover);
+/// Returns true if the driver of a trip is on the way, and could be replaced now.
+fn needs_watch(store: &Store, trip: &Trip) -> bool {
+    let env = &*store.env;
+    let (book, now) = (env.policy.load(), env.clock.wall());
+    let due_in_ms = trip.spec.pickup_by.since(now);
+    // Most drivers are so near that no other can gain enough.
+    let may_gain = trip.after.is_some() || may_gain(&book, due_in_ms);
+    let may_replace = |booking: Booking| {
+        may_replace(&book.of(&booking), env.scope_of(booking.id.slot()), &booking)
+    };
+    // A driver next door is overdue as soon as they have read the offer.
+    let has_had_time = now.since(trip.id.created_at()) >= book.reassign_rest_ms.into();
+    let is_overdue = due_in_ms == 0 && has_had_time;
+    trip.state == TripState::Assigned
+        && (is_overdue || may_gain && trip.pickup_at.is_none())
+        && !is_abandoned(env, trip)
+        && store.read_live(Key::Booking(trip.booking)).is_some_and(may_replace)
 }
 
 impl Dispatcher {
-    /// Watches that the driver of a trip comes, if they could be replaced now. Called when the trip
-    /// was created, when its driver repeats the accept, and by each scan for open work.
-    pub(crate) fn watch_pickup(&self, trip: &Trip) {
-        let message = || Message::Assigned(trip.id);
-        if trip.state != TripState::Assigned
-            || self.reassigns.send_if_running(trip.booking, message())
-        {
-            return;
-        }
-        let Env { policy, clock, .. } = &*self.env;
-        let book = policy.load();
-        let due_in_ms = trip.spec.pickup_by.since(clock.wall());
-        // Most drivers are so near that no other can gain enough.
-        let may_gain = trip.after.is_some() || may_gain(&book, due_in_ms);
-        let may_replace = |booking: Booking| {
-            may_replace(&book.of(&booking), self.env.scope_of(booking.id.slot()), &booking)
-        };
-        // A driver next door is overdue as soon as they have read the offer.
-        let has_had_time = clock.wall().since(trip.id.created_at()) >= book.reassign_rest_ms.into();
-        let is_overdue = due_in_ms == 0 && has_had_time;
-        if (is_overdue || may_gain && trip.pickup_at.is_none())
-            && !is_abandoned(&self.env, trip)
-            && self.store.read_local(Key::Booking(trip.booking)).is_some_and(may_replace)
-        {
-            self.reassigns.send(trip.booking, message());
-        }
-    }
-
-    /// Reports that a trip has moved. From the arrival at the pickup on, its booking keeps the
-    /// driver.
-    pub(crate) fn trip_advanced(&self, trip: &Trip) {
-        if trip.state != TripState::Assigned {
-            self.reassigns.send_if_running(trip.booking, Message::TripAdvanced(trip.id));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_end_of_a_trip_releases_nobody_if_another_driver_has_the_booking() {
-        let [former, current] = [1, 2].map(TripId::from_raw);
-        assert_eq!(driver_kept_event(former, Some(former)), Some(Event::Kept));
-        assert_eq!(driver_kept_event(former, Some(current)), None);
-        assert_eq!(driver_kept_event(former, None), None, "the booking must be read again");
+    /// Wakes the reassign actor of a trip's booking.
+    pub(crate) fn wake_reassign(&self, trip: &Trip, on_repair: &OnRepair) {
+        self.reassigns.wake(trip.booking, on_repair, || needs_watch(&self.store, trip));
     }
 }

@@ -1,13 +1,12 @@
 //! Completes a driver's acceptance of an offer. Once the acceptance is committed, the actor repeats
 //! `AssignBooking` until the booking assigns or refuses the driver.
 
-use super::{DriverActor, Message, recover_later, reply};
-use crate::retry::{BACKOFF, retry};
+use super::{DriverActor, Message, reply};
+use crate::retry::{BACKOFF, RETRY_DELAY, retry};
 use crate::supervisor::{Context, ReplySender};
 use proto::OfferId;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
-use proto::record::rides::driver::OfferEnd;
 use proto::record::{Driver, Job, Trip};
 use proto::rpc::{AssignBooking, Push};
 use std::sync::Arc;
@@ -32,44 +31,30 @@ impl DriverActor {
         // the offer even if the driver's record has changed since.
         let accepted: Driver = match self.store.propose(idempotency, accept).await {
             Ok(accepted) => accepted,
-            Err(refusal) => {
-                self.refresh().await;
-                if refusal.code.retryable() {
-                    recover_later(ctx);
-                }
-                return reply(to, Err(refusal));
-            }
+            Err(refusal) => return reply(to, Err(refusal)),
         };
-        let first_time = self.record.as_ref().is_some_and(|known| known.version < accepted.version);
         let Some(job) = accepted.job(offer) else {
             return reply(to, Err(Refusal::new(Code::Retry, "the accepted offer has ended")));
         };
-        if first_time {
-            self.set_record(accepted.clone());
+        if self.record.as_ref().is_some_and(|known| known.version < accepted.version) {
+            self.set_record(ctx, accepted.clone());
         }
-        match &mut self.assigning {
-            Some((assigning, waiters)) if *assigning == offer => {
-                if waiters.len() < ACCEPT_WAITERS_MAX {
-                    waiters.push(to);
-                } else {
-                    // Too many callers are waiting. Reply `RETRY`, because `OVERLOADED` would tell
-                    // the client that nothing has changed, although the acceptance is committed.
-                    reply(to, Err(Code::Retry.into()));
-                }
-            }
-            Some(_) => {
-                recover_later(ctx);
-                reply(to, Err(Code::Retry.into()));
-            }
-            None => {
-                self.assigning = Some((offer, vec![to]));
-                self.request_assignment(ctx, &accepted, job);
-            }
+        if !self.assigning.contains_key(&offer) {
+            self.request_assignment(ctx, &accepted, job);
+        }
+        let waiters = self.assigning.entry(offer).or_default();
+        if waiters.len() < ACCEPT_WAITERS_MAX {
+            waiters.push(to);
+        } else {
+            // Too many callers are waiting. Reply `RETRY`, because `OVERLOADED` would tell the
+            // client that nothing has changed, although the acceptance is committed.
+            reply(to, Err(Code::Retry.into()));
         }
     }
 
     /// Spawns a task that repeats `AssignBooking` until the booking assigns or refuses the driver.
-    pub(super) fn request_assignment(&self, ctx: &Context<Self>, driver: &Driver, job: &Job) {
+    pub(super) fn request_assignment(&mut self, ctx: &Context<Self>, driver: &Driver, job: &Job) {
+        self.assigning.insert(job.offer.id, Vec::new());
         let booking = job.offer.booking;
         let offer = job.offer.id;
         let after = job.after;
@@ -104,25 +89,18 @@ impl DriverActor {
             }
             Err(_) => Command::Release { driver, offer, ended: None, with_strike: false },
         };
-        // If the booking has already released the driver, the phone has been told, and needs no
-        // second message.
-        let was_held = self.has_offer(offer);
-        let stored = self.propose(None, command).await;
-        let waiters = match self.assigning.take() {
-            Some((assigning, waiters)) if assigning == offer => waiters,
-            other => {
-                self.assigning = other;
-                Vec::new()
-            }
-        };
+        let stored = self.change(ctx, command, None).await;
+        let waiters = self.assigning.remove(&offer).unwrap_or_default();
         if let Err(refusal) = stored {
-            // The driver's record still shows an accepted offer without a trip, so recovery sends
-            // `AssignBooking` again.
-            recover_later(ctx);
-            warn!(
-                %driver, %offer, error = %refusal,
-                "failed to commit assignment result, retrying"
-            );
+            if refusal.code != Code::DriverNotFound {
+                warn!(
+                    %driver, %offer, error = %refusal,
+                    "failed to commit assignment result, retrying"
+                );
+                self.assigning.insert(offer, Vec::new());
+                let decision = Box::new(decision);
+                ctx.send_after(RETRY_DELAY, Message::BookingResponded { offer, decision });
+            }
             // The acceptance is already committed, so the error must not say that nothing has
             // changed.
             let refusal = refusal.after_effect();
@@ -131,12 +109,10 @@ impl DriverActor {
             }
             return;
         }
-        match &decision {
-            Ok(trip) => self.phone.push(ctx, Push::Trip { trip: trip.id, state: trip.state }),
-            Err(_) if was_held => {
-                self.phone.push(ctx, Push::OfferEnded { offer, how: OfferEnd::Taken })
-            }
-            Err(_) => {}
+        if let Ok(trip) = &decision
+            && self.has_offer(offer)
+        {
+            self.phone.push(ctx, Push::Trip { trip: trip.id, state: trip.state });
         }
         for to in waiters {
             reply(to, decision.clone());

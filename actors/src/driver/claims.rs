@@ -23,13 +23,6 @@ impl DriverActor {
         let ticket = self.next_ticket;
         self.claimants.insert(ticket, reply);
         let now = self.env.clock.mono();
-        if !self.is_free()
-            && let Some(driver) = self.store.read_local(Key::Driver(self.id))
-        {
-            // Update the cached record before treating the driver as busy. A command that freed
-            // them may have been committed after its proposal had timed out.
-            self.set_record(driver);
-        }
         // A booking may claim a busy driver, if its ride fits with the driver's remaining stops. If
         // the driver's record has changed since the booking checked that, refuse the claim now.
         // Refusing the offer later would make the booking avoid this driver for a while.

@@ -13,7 +13,7 @@ use tracing::debug;
 
 impl DriverActor {
     /// Has the next ride of an ineligible driver replaced. The driver's record is open work while
-    /// it has a next ride, so each scan sends this again.
+    /// it has a next ride, so each resync sends this again.
     pub(super) fn drop_next_ride_if_ineligible(&self, ctx: &Context<Self>) {
         let now = self.env.clock.wall();
         let Some(driver) = self.record.as_ref().filter(|it| is_ineligible(it, now)) else { return };
@@ -24,7 +24,7 @@ impl DriverActor {
             ctx.spawn(async move {
                 let request =
                     OperatorStep { trip, step: TripStep::Replace, staff: None, idempotency: None };
-                let _next_scan = peers.request(request).await;
+                let _next_resync = peers.request(request).await;
             });
         }
     }
@@ -36,9 +36,8 @@ impl DriverActor {
         let Some(command) = ban_for_strikes(&self.env, party, driver.city, driver.strikes) else {
             return;
         };
-        if let Err(refusal) = self.change(command, None).await {
+        if let Err(refusal) = self.change(ctx, command, None).await {
             debug!(driver = %self.id, error = %refusal, "failed to ban a driver for strikes");
         }
-        self.drop_next_ride_if_ineligible(ctx);
     }
 }

@@ -18,17 +18,16 @@ use crate::deps::CityPredicate;
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::peers::Peers;
-use crate::retry::RETRY_DELAY;
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, OnRepair, ReplySender};
 use crate::supply::replicas::Topology;
 use domain::matching::claim::{Claim, Claims};
-use domain::rides::driver::has_open_work;
+use domain::rides::driver::{has_open_work, outcome};
 use domain::rides::itinerary::spare_capacity;
 use ledger::Partitions;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
-use proto::record::rides::driver::DriverStatus;
+use proto::record::rides::driver::{DriverStatus, OfferEnd};
 use proto::record::rides::trip::Ended;
 use proto::record::{Driver, Duty, Job, JobState, Key, Offer, Trip};
 use proto::rpc::{ClaimResponse, HoldResponse, OfferFailure, Push, TellBooking};
@@ -93,12 +92,6 @@ pub(crate) enum Message {
     },
     /// A trip from the phone's backup has been restored, and continues in this region.
     Resumed(Box<Trip>),
-    /// Reload the driver's record, and resume its unfinished offers and acceptances. Sent when this
-    /// node becomes the partition's leader, or when the outcome of a command is unknown.
-    Recover,
-    /// This actor has restarted after a failure. Like `Recover`, but also sends the driver's
-    /// availability to the position index, which may have missed the last change.
-    Restarted,
     /// The final response to `AssignBooking`: the new trip, or why the driver did not get the
     /// booking.
     BookingResponded {
@@ -121,9 +114,9 @@ pub(crate) struct DriverActor {
     claims: Claims,
     claimants: BTreeMap<u64, ReplySender<ClaimResponse>>,
     next_ticket: u64,
-    /// The accepted offer whose `AssignBooking` is in flight, and the callers that wait for the
-    /// result.
-    assigning: Option<(OfferId, Vec<ReplySender<Trip>>)>,
+    /// The accepted offers whose booking has not responded yet, or whose response is not committed.
+    /// Each has the callers that wait for the result.
+    assigning: BTreeMap<OfferId, Vec<ReplySender<Trip>>>,
     phone: PushQueue,
     /// When this actor last saw an offer or a ride end.
     freed_at: WallMs,
@@ -140,7 +133,6 @@ impl Actor for DriverActor {
     type Key = DriverId;
     type Message = Message;
     const KIND: ActorKind = ActorKind::Driver;
-    const ON_RESTART: Option<Message> = Some(Message::Restarted);
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         if matches!(message, Message::IdleCheck) {
@@ -148,9 +140,6 @@ impl Actor for DriverActor {
             return;
         }
         self.was_active = true;
-        if matches!(message, Message::Restarted) {
-            self.refresh().await;
-        }
         if self.record.is_none() {
             self.record = self.read_without_quorum(&message);
         }
@@ -160,15 +149,7 @@ impl Actor for DriverActor {
                 Err(refusal)
                     if refusal.code == Code::DriverNotFound
                         && matches!(message, Message::Readmit { .. }) => {}
-                Err(refusal) => {
-                    if matches!(message, Message::Recover | Message::Restarted)
-                        && refusal.code.retryable()
-                    {
-                        recover_later(ctx);
-                    }
-                    refuse(message, refusal);
-                    return;
-                }
+                Err(refusal) => return refuse(message, refusal),
             }
         }
         if let Message::Readmit { copy, offer, trip, after, reply: to } = message {
@@ -197,7 +178,9 @@ impl Actor for DriverActor {
                 self.complete_assignment(ctx, offer, *decision).await;
             }
             Message::Decline { offer, idempotency, reply: to } => {
-                let response = self.decline(offer, idempotency).await;
+                let response = self
+                    .change(ctx, Command::Decline { driver: self.id, offer }, idempotency)
+                    .await;
                 reply(to, response);
             }
             Message::Release { offer, ended, with_strike, reply: to } => {
@@ -216,25 +199,34 @@ impl Actor for DriverActor {
                 }
             }
             Message::Change { command, idempotency, reply: to } => {
-                let response = self.change(*command, idempotency).await;
+                let response = self.change(ctx, *command, idempotency).await;
                 reply(to, response);
-                self.drop_next_ride_if_ineligible(ctx);
             }
             Message::Resumed(trip) => self.notify_trip_resumed(ctx, &trip),
-            Message::Recover | Message::Restarted => {
-                self.refresh().await;
-                self.recover(ctx);
-            }
             Message::Readmit { .. } | Message::IdleCheck => {}
         }
         self.penalise(ctx, strikes_before).await;
+    }
+
+    async fn reconcile(&mut self, ctx: &Context<Self>) -> bool {
+        let Some(driver) = self.store.read_live::<Driver>(Key::Driver(self.id)) else {
+            return false;
+        };
+        // A new actor takes the strikes that it finds for old ones.
+        let strikes_before = self.record.as_ref().map_or(driver.strikes, |known| known.strikes);
+        let has_ended_jobs = self.set_record(ctx, driver);
+        let has_resumed_jobs = self.resume_jobs(ctx);
+        self.penalise(ctx, strikes_before).await;
+        self.drop_next_ride_if_ineligible(ctx);
+        has_ended_jobs || has_resumed_jobs
     }
 
     fn started(&self, ctx: &Context<Self>) {
         ctx.send_after(IDLE_TIMEOUT, Message::IdleCheck);
     }
 
-    fn booking(&self, message: &Message) -> Option<BookingId> {
+    fn booking(&self, message: Option<&Message>) -> Option<BookingId> {
+        let Some(message) = message else { return self.current_booking() };
         match message {
             Message::Claim { booking, .. } => Some(*booking),
             Message::Hold { offer, .. } | Message::Readmit { offer, .. } => Some(offer.booking),
@@ -246,11 +238,7 @@ impl Actor for DriverActor {
             | Message::OfferTimeout(offer) => {
                 Some(self.record.as_ref()?.job(*offer)?.offer.booking)
             }
-            Message::Change { .. }
-            | Message::Recover
-            | Message::Restarted
-            | Message::ClaimWindowEnded
-            | Message::IdleCheck => None,
+            Message::Change { .. } | Message::ClaimWindowEnded | Message::IdleCheck => None,
         }
     }
 
@@ -275,9 +263,7 @@ fn refuse(message: Message, refusal: Refusal) {
             reply(to, Err(refusal));
         }
         Message::Release { reply: to, .. } => reply(to, Err(refusal)),
-        Message::Recover
-        | Message::Restarted
-        | Message::Resumed(_)
+        Message::Resumed(_)
         | Message::BookingResponded { .. }
         | Message::OfferTimeout(_)
         | Message::ClaimWindowEnded
@@ -302,109 +288,63 @@ impl DriverActor {
     fn stop_if_idle(&mut self, ctx: &Context<Self>) {
         let has_work = self.record.as_ref().is_some_and(has_open_work);
         let now = self.env.clock.mono();
-        if self.was_active || has_work || !self.claims.is_idle(now) || self.assigning.is_some() {
-            self.was_active = false;
-            ctx.send_after(IDLE_TIMEOUT, Message::IdleCheck);
+        let was_active = std::mem::take(&mut self.was_active);
+        if !was_active && !has_work && self.claims.is_idle(now) && self.assigning.is_empty() {
+            ctx.stop_or_send(Message::IdleCheck);
         } else {
-            ctx.stop_when_drained();
+            ctx.send_after(IDLE_TIMEOUT, Message::IdleCheck);
         }
     }
 
-    /// Commits a change to the driver's record. If the change ends an offer, tells the offer's
-    /// booking that the driver has declined.
+    /// Commits a change to the driver's record, and returns the record.
     async fn change(
         &mut self,
+        ctx: &Context<Self>,
         command: Command,
         idempotency: Option<Idempotency>,
     ) -> Result<Driver, Refusal> {
-        let offers_before = self.record.iter().flat_map(|driver| &driver.jobs);
-        let offers_before: Vec<_> =
-            offers_before.map(|it| (it.offer.booking, it.offer.id)).collect();
-        self.propose(idempotency, command).await?;
-        let driver = self.record.clone().ok_or(Code::DriverNotFound)?;
-        for (booking, offer) in offers_before {
-            if driver.job(offer).is_none() {
-                self.report_failed_offer(booking, offer, OfferFailure::Declined);
-            }
-        }
-        Ok(driver)
+        let driver = self.store.propose(idempotency, command).await?;
+        self.set_record(ctx, driver);
+        self.record.clone().ok_or_else(|| Code::DriverNotFound.into())
     }
 
-    /// Restarts any missing offer timers and `AssignBooking` requests from the driver's record.
-    /// They can be missing after a change of leader, or after a command with an unknown outcome.
-    fn recover(&mut self, ctx: &Context<Self>) {
-        let Some(driver) = self.record.clone() else { return };
+    /// Starts the offer timers and `AssignBooking` requests that the driver's jobs lack. Returns
+    /// true if there were any.
+    fn resume_jobs(&mut self, ctx: &Context<Self>) -> bool {
+        let Some(driver) = self.record.take() else { return false };
+        let mut has_resumed = false;
         for job in &driver.jobs {
             match job.state {
                 JobState::Offered if self.timed_offer != Some(job.offer.id) => {
-                    // The old timer is lost, so the offer gets its full time again under each new
-                    // leader.
+                    // An earlier actor's timer is lost, so the offer gets its full time again under
+                    // each new leader.
                     self.start_offer_timer(ctx, &job.offer);
                     self.phone.push(ctx, Push::Offer(job.offer.clone()));
                 }
-                JobState::Accepted { trip: None, .. } => self.resume_assignment(ctx, &driver, job),
-                JobState::Offered | JobState::Accepted { .. } => {}
+                JobState::Accepted { trip: None, .. }
+                    if !self.assigning.contains_key(&job.offer.id) =>
+                {
+                    self.request_assignment(ctx, &driver, job);
+                }
+                JobState::Offered | JobState::Accepted { .. } => continue,
             }
+            has_resumed = true;
         }
-        self.drop_next_ride_if_ineligible(ctx);
+        self.record = Some(driver);
+        has_resumed
     }
 
     fn start_offer_timer(&mut self, ctx: &Context<Self>, offer: &Offer) {
-        let id = offer.id;
-        let ttl_ms = u64::from(offer.ttl_ms);
-        // If the same offer arrives twice, its first deadline stays.
-        if self.timed_offer.replace(id) != Some(id) {
-            let ends_at = self.env.clock.mono().plus_ms(ttl_ms);
-            self.tracker.presence.set_timer(self.id, id, ends_at);
-        }
+        let (id, ttl_ms) = (offer.id, u64::from(offer.ttl_ms));
+        self.timed_offer = Some(id);
+        self.tracker.presence.set_timer(self.id, id, self.env.clock.mono().plus_ms(ttl_ms));
         ctx.send_after(Duration::from_millis(ttl_ms), Message::OfferTimeout(id));
     }
 
-    /// Sends `AssignBooking` for an accepted offer, unless that request is already in flight.
-    fn resume_assignment(&mut self, ctx: &Context<Self>, driver: &Driver, job: &Job) {
-        if self.assigning.as_ref().is_some_and(|(assigning, _)| *assigning == job.offer.id) {
-            return;
-        }
-        self.request_assignment(ctx, driver, job);
-        // The actor tracks only one assignment at a time. If this one replaces another, tell the
-        // callers that wait for the other to retry.
-        let waiters = self.assigning.replace((job.offer.id, Vec::new()));
-        for to in waiters.into_iter().flat_map(|(_, waiters)| waiters) {
-            reply(to, Err(Code::Retry.into()));
-        }
-    }
-
-    /// Proposes a command about this driver, and caches the resulting record.
-    async fn propose(
-        &mut self,
-        idempotency: Option<Idempotency>,
-        command: Command,
-    ) -> Result<(), Refusal> {
-        let proposed = self.store.propose::<Driver>(idempotency, command).await;
-        match proposed {
-            Ok(driver) => {
-                self.set_record(driver);
-                Ok(())
-            }
-            Err(refusal) => {
-                if refusal.code.retryable() {
-                    self.refresh().await;
-                }
-                Err(refusal)
-            }
-        }
-    }
-
-    /// Reloads the cached record from the ledger. If the read fails, the cache stays as it is.
-    async fn refresh(&mut self) {
-        if let Ok(driver) = self.store.driver(self.id).await {
-            self.set_record(driver);
-        }
-    }
-
     /// Caches the driver's record, unless the cache has a later version. For a new version, also
-    /// sends the driver's availability to the map cell of their last position.
-    fn set_record(&mut self, driver: Driver) {
+    /// sends the driver's availability to the map cell of their last position. Reports the jobs
+    /// that have ended since the cached version, and returns true if there were any.
+    fn set_record(&mut self, ctx: &Context<Self>, driver: Driver) -> bool {
         let newer = self.record.as_ref().is_none_or(|known| known.version < driver.version);
         if newer {
             debug!(status = ?driver.status(), version = driver.version, "driver updated");
@@ -415,16 +355,36 @@ impl DriverActor {
             let before = self.record.as_ref().map(|known| known.status());
             self.tracker.presence.expect_position_after(before, self.id, now);
         }
-        let not_older = self.record.as_ref().is_none_or(|known| known.version <= driver.version);
-        if not_older {
-            if self.record.as_ref().is_some_and(|known| known.jobs.len() > driver.jobs.len()) {
-                self.freed_at = self.env.clock.wall();
+        if self.record.as_ref().is_some_and(|known| known.version > driver.version) {
+            return false;
+        }
+        let mut has_ended_jobs = false;
+        if let Some(known) = self.record.take() {
+            for job in known.jobs.iter().filter(|job| driver.job(job.offer.id).is_none()) {
+                self.report_ended_job(ctx, job, outcome(&driver, job.offer.id));
+                has_ended_jobs = true;
             }
-            if self.record.as_ref().is_some_and(|known| known.refused < driver.refused) {
+            if known.refused < driver.refused {
                 self.claims.count_unaccepted(self.env.clock.mono());
             }
-            self.record = Some(driver);
         }
+        self.record = Some(driver);
+        has_ended_jobs
+    }
+
+    /// Tells a job's booking and the driver's phone of its end, unless they have caused it.
+    fn report_ended_job(&mut self, ctx: &Context<Self>, job: &Job, how: Option<OfferEnd>) {
+        self.freed_at = self.env.clock.wall();
+        let how = how.unwrap_or(OfferEnd::Declined);
+        match how {
+            OfferEnd::Declined => {
+                return self.report_failed_offer(&job.offer, OfferFailure::Declined);
+            }
+            OfferEnd::Expired => self.report_failed_offer(&job.offer, OfferFailure::Expired),
+            OfferEnd::Taken | OfferEnd::Done => {}
+        }
+        // Even after a ride that has finished normally, because the trip's events may be late.
+        self.phone.push(ctx, Push::OfferEnded { offer: job.offer.id, how });
     }
 
     /// Returns true if the driver has this offer or has accepted it.
@@ -454,16 +414,10 @@ impl DriverActor {
         self.record.as_ref().is_some_and(has_room)
     }
 
-    fn report_failed_offer(&self, booking: BookingId, offer: OfferId, reason: OfferFailure) {
+    fn report_failed_offer(&self, offer: &Offer, reason: OfferFailure) {
         // If the message is lost, the booking's own timer ends the offer.
-        self.peers.send_one_way(TellBooking { booking, offer, reason });
+        self.peers.send_one_way(TellBooking { booking: offer.booking, offer: offer.id, reason });
     }
-}
-
-/// Schedules `Recover` after a delay, to find out whether a command with an unknown outcome was
-/// committed.
-fn recover_later(ctx: &Context<DriverActor>) {
-    ctx.send_after(RETRY_DELAY, Message::Recover);
 }
 
 /// The drivers of the partitions that this node leads.
@@ -490,7 +444,7 @@ impl Drivers {
                 claims: Claims::default(),
                 claimants: BTreeMap::new(),
                 next_ticket: 0,
-                assigning: None,
+                assigning: BTreeMap::new(),
                 phone: PushQueue::new(id, tracker.clone()),
                 freed_at: WallMs(0),
                 timed_offer: None,
@@ -508,6 +462,12 @@ impl Drivers {
             store: infra.store.clone(),
             may_have_left,
         })
+    }
+
+    pub(crate) fn wake(&self, id: DriverId, on_repair: &OnRepair) {
+        let has_work =
+            || self.store.read_live(Key::Driver(id)).is_some_and(|it| has_open_work(&it));
+        self.actors.wake(id, on_repair, has_work);
     }
 
     /// Changes a driver's record, for example whether they are on duty, or banned.

@@ -1,18 +1,17 @@
 //! The driver's side of an offer: storing it, and ending it when it expires, is declined, or is
 //! released by its booking or trip.
 
-use super::{DriverActor, Message, recover_later};
+use super::{DriverActor, Message};
 use crate::retry::RETRY_DELAY;
 use crate::supervisor::Context;
 use domain::rides::driver;
 use domain::seeded_bugs::SeededBug;
 use proto::OfferId;
 use proto::code::{Code, Refusal};
-use proto::record::command::{Command, Idempotency};
-use proto::record::rides::driver::OfferEnd;
+use proto::record::command::Command;
 use proto::record::rides::trip::Ended;
 use proto::record::{Driver, Offer};
-use proto::rpc::{HoldResponse, OfferFailure, Push};
+use proto::rpc::HoldResponse;
 use tracing::warn;
 
 impl DriverActor {
@@ -35,18 +34,19 @@ impl DriverActor {
             // The driver's verification expired while they were on duty, so take them off duty. A
             // trip under way continues.
             let off_duty = Command::SetDuty { driver: self.id, online: false };
-            let _on_a_trip = self.change(off_duty, None).await;
+            let _on_a_trip = self.change(ctx, off_duty, None).await;
             self.claims.end_reservation(booking);
             self.env.counters.holds_refused.add(1);
             return Ok(HoldResponse::Busy);
         }
-        let held = self.propose(None, Command::Hold { offer: offer.clone() }).await;
+        let held = self.change(ctx, Command::Hold { offer: offer.clone() }, None).await;
         self.claims.end_reservation(booking);
         match held {
-            Ok(()) => {
+            // The phone has this offer. The booking has repeated it after a lost response.
+            Ok(_) if self.timed_offer == Some(offer.id) => Ok(HoldResponse::Held),
+            Ok(driver) => {
                 self.start_offer_timer(ctx, &offer);
-                let idle_since = self.record.as_ref().map(|driver| driver.idle_since);
-                let free_since = idle_since.unwrap_or_default().max(self.freed_at);
+                let free_since = driver.idle_since.max(self.freed_at);
                 let matchable_since = self.tracker.matchable_since(&offer, free_since);
                 self.phone.offer(ctx, offer, matchable_since);
                 Ok(HoldResponse::Held)
@@ -57,7 +57,6 @@ impl DriverActor {
                 } else if refusal.code == Code::OfferExpired {
                     HoldResponse::Gone
                 } else {
-                    recover_later(ctx);
                     return Err(refusal);
                 };
                 self.env.counters.holds_refused.add(1);
@@ -72,36 +71,13 @@ impl DriverActor {
         let driver = self.id;
         let frees_any = self.env.seeded_bugs.has(SeededBug::TtlFreesTaken);
         let job = self.record.as_ref().and_then(|driver| driver.job(offer));
-        let Some(booking) =
-            job.filter(|job| job.is_offered() || frees_any).map(|job| job.offer.booking)
-        else {
-            return;
-        };
-        if let Err(refusal) = self.propose(None, Command::ExpireHold { driver, offer }).await {
+        if job.is_some_and(|job| job.is_offered() || frees_any)
+            && let Err(refusal) =
+                self.change(ctx, Command::ExpireHold { driver, offer }, None).await
+        {
             warn!(%driver, %offer, error = %refusal, "failed to expire an offer, retrying");
             ctx.send_after(RETRY_DELAY, Message::OfferTimeout(offer));
-            return;
         }
-        if !self.has_offer(offer) {
-            self.report_failed_offer(booking, offer, OfferFailure::Expired);
-            let ended = Push::OfferEnded { offer, how: OfferEnd::Expired };
-            self.phone.push(ctx, ended);
-        }
-    }
-
-    pub(super) async fn decline(
-        &mut self,
-        offer: OfferId,
-        idempotency: Option<Idempotency>,
-    ) -> Result<Driver, Refusal> {
-        let driver = self.id;
-        let booking =
-            self.record.as_ref().and_then(|driver| driver.job(offer)).map(|job| job.offer.booking);
-        self.propose(idempotency, Command::Decline { driver, offer }).await?;
-        if let Some(booking) = booking {
-            self.report_failed_offer(booking, offer, OfferFailure::Declined);
-        }
-        self.record.clone().ok_or_else(|| Code::DriverNotFound.into())
     }
 
     pub(super) async fn release(
@@ -112,21 +88,15 @@ impl DriverActor {
         with_strike: bool,
     ) -> Result<(), Refusal> {
         let driver = self.id;
-        let was_held = self.has_offer(offer);
         let known = |known: &Driver| driver::outcome(known, offer).is_some();
-        let is_over = !was_held && self.record.as_ref().is_some_and(known);
+        let is_over = !self.has_offer(offer) && self.record.as_ref().is_some_and(known);
         if is_over && !self.env.seeded_bugs.has(SeededBug::ReleasePostsAgain) {
             // The cached record shows that the offer has ended, so there is nothing to commit. That
             // holds even if the cache is stale, because an ended offer never reopens.
             return Ok(());
         }
-        self.propose(None, Command::Release { driver, offer, ended, with_strike }).await?;
-        if was_held {
-            // Tell the phone even if the ride has finished normally, because the trip's events may
-            // reach the phone late.
-            let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
-            self.phone.push(ctx, Push::OfferEnded { offer, how });
-        }
-        Ok(())
+        self.change(ctx, Command::Release { driver, offer, ended, with_strike }, None)
+            .await
+            .map(drop)
     }
 }

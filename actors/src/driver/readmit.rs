@@ -3,9 +3,8 @@
 use super::DriverActor;
 use crate::supervisor::Context;
 use proto::TripId;
-use proto::code::{Code, Refusal};
+use proto::code::Refusal;
 use proto::record::command::Command;
-use proto::record::rides::driver::OfferEnd;
 use proto::record::{Driver, Offer, Trip};
 use proto::rpc::{OfferFailure, Push};
 
@@ -19,16 +18,14 @@ impl DriverActor {
         trip: TripId,
         after: Option<TripId>,
     ) -> Result<Driver, Refusal> {
-        let held =
-            self.record.as_ref().and_then(Driver::offered).filter(|held| held.id != offer.id);
-        let requested = held.map(|held| (held.booking, held.id));
-        self.propose(None, Command::Readmit { driver: copy, offer, trip, after }).await?;
-        if let Some((booking, offer)) = requested {
-            self.report_failed_offer(booking, offer, OfferFailure::Declined);
-            let ended = Push::OfferEnded { offer, how: OfferEnd::Taken };
-            self.phone.push(ctx, ended);
+        let held = self.record.as_ref().and_then(Driver::offered);
+        let other = held.filter(|held| held.id != offer.id).cloned();
+        let driver =
+            self.change(ctx, Command::Readmit { driver: copy, offer, trip, after }, None).await?;
+        if let Some(other) = other {
+            self.report_failed_offer(&other, OfferFailure::Declined);
         }
-        self.record.clone().ok_or_else(|| Code::DriverNotFound.into())
+        Ok(driver)
     }
 
     /// Tells the phone that the trip goes on in this region, as after an accept.

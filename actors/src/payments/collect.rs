@@ -324,9 +324,6 @@ impl Processor {
         let command = Command::RecordCharge { payment: self.id, result };
         let payment = self.store.propose_payment(self.id, None, command).await?;
         debug!(state = ?payment.state, "payment state changed");
-        if payment.state == PaymentState::Paid {
-            self.outbox.flush(payment.payer);
-        }
         Ok(payment)
     }
 
@@ -441,7 +438,6 @@ impl Processor {
         self.cancel_intent(state, &payment).await?;
         let command = Command::SettleBill { payment: self.id, minor, intent: payment.intent };
         self.store.propose::<Payment>(idempotency, command).await?;
-        self.outbox.flush(payment.payer);
         Ok(())
     }
 
@@ -471,7 +467,6 @@ impl Processor {
         decision: Command,
     ) -> Result<Progress, Refusal> {
         let payment = self.store.propose_payment(self.id, idempotency, decision).await?;
-        self.outbox.flush(payment.payer);
         if payment.state == PaymentState::Processing {
             self.collect(state, payment).await
         } else {
@@ -567,7 +562,6 @@ impl Processor {
         } else if payment.collection.cash_paid() != Some(true) {
             return Err(Code::PaymentSettled.into());
         }
-        self.outbox.flush(payment.payer);
         Ok(Progress::done(payment))
     }
 

@@ -18,17 +18,17 @@ mod refund;
 use crate::IN_FLIGHT_MAX;
 use crate::env::Env;
 use crate::infra::Infra;
-use crate::outbox::Outbox;
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, OnRepair, ReplySender};
 use collect::Progress;
+use domain::payments::payment::deadline;
 use domain::payments::provider::Provider;
 use ledger::Partitions;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::quota::{FairPool, Holder, Permit};
 use proto::record::command::Idempotency;
-use proto::record::payments::PaymentState;
+use proto::record::payments::{PaymentState, RefundState};
 use proto::record::{Key, Payment, Refunds, Trip};
 use proto::rpc::{Challenge, GetBills, GetPayments, PaymentReply};
 use proto::slot::frozen_hash;
@@ -41,7 +41,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 /// Maximum number of actors, besides those that requests start. While a provider is down, their
-/// number grows. The payments beyond it wait in the state, and a later scan finds them. An actor
+/// number grows. The payments beyond it wait in the state, and a later resync finds them. An actor
 /// takes some kilobytes.
 const PAYMENT_ACTORS_MAX: usize = 16_384;
 /// Maximum number of calls to providers at once. At one second each, that is 20 times the rides of
@@ -108,7 +108,6 @@ struct Processor {
     id: PaymentId,
     env: Arc<Env>,
     store: Arc<Store>,
-    outbox: Arc<Outbox>,
     provider: Arc<dyn Provider>,
     in_flight: Arc<InFlight>,
 }
@@ -143,12 +142,11 @@ impl Actor for PaymentActor {
     type Key = PaymentId;
     type Message = Message;
     const KIND: ActorKind = ActorKind::Payment;
-    const ON_RESTART: Option<Message> = Some(Message::Resume);
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         if message.is_abandoned() {
             if self.timer.is_none() {
-                self.stop(ctx);
+                self.poll_later_or_stop(ctx, None);
             }
             return;
         }
@@ -193,16 +191,24 @@ impl Actor for PaymentActor {
                 processor.respond_to_refund(state, minor, idempotency, reply).await
             }
         };
-        match next_poll {
-            Some(delay_ms) => {
-                let delay = Duration::from_millis(with_jitter(processor.id, state.polls, delay_ms));
-                self.timer = Some(ctx.send_after(delay, Message::Resume));
-            }
-            None => self.stop(ctx),
-        }
+        self.poll_later_or_stop(ctx, next_poll);
     }
 
-    fn booking(&self, _: &Message) -> Option<BookingId> {
+    /// An actor with a timer ignores wakes. Its own commits would else cut its backoff short.
+    async fn reconcile(&mut self, ctx: &Context<Self>) -> bool {
+        if self.timer.is_some() {
+            return false;
+        }
+        let has_work = needs_actor(&self.processor.store, self.processor.id);
+        if has_work {
+            self.handle(ctx, Message::Resume).await;
+        } else {
+            self.poll_later_or_stop(ctx, None);
+        }
+        has_work
+    }
+
+    fn booking(&self, _: Option<&Message>) -> Option<BookingId> {
         let Processor { id, store, .. } = &self.processor;
         store.read_local(Key::Payment(*id)).map(|payment: Payment| payment.booking)
     }
@@ -213,10 +219,32 @@ impl Actor for PaymentActor {
 }
 
 impl PaymentActor {
-    /// Stops this actor. If work remains after all, the next scan for open work finds it.
-    fn stop(&self, ctx: &Context<Self>) {
-        self.processor.in_flight.open.lock().remove(&self.processor.id);
-        ctx.stop_when_drained();
+    /// Sets the timer for the next poll. If a step has failed and so names no delay, the record
+    /// says whether the actor backs off or stops.
+    fn poll_later_or_stop(&mut self, ctx: &Context<Self>, next_poll: NextPoll) {
+        let Processor { id, store, in_flight, .. } = &self.processor;
+        let retries = &mut self.retries;
+        match next_poll.or_else(|| needs_actor(store, *id).then(|| retries.next_delay_ms())) {
+            Some(delay_ms) => {
+                let delay = Duration::from_millis(with_jitter(*id, retries.polls, delay_ms));
+                self.timer = Some(ctx.send_after(delay, Message::Resume));
+            }
+            None => {
+                in_flight.open.lock().remove(id);
+                ctx.stop_if_idle();
+            }
+        }
+    }
+}
+
+/// Returns true if a charge or a refund is under way, or the payment's deadline has passed.
+fn needs_actor(store: &Store, id: PaymentId) -> bool {
+    match store.read_live::<Payment>(Key::Payment(id)) {
+        Some(payment) if payment.state == PaymentState::Processing => true,
+        Some(payment) => deadline(&payment).is_some_and(|at| store.env.has_passed(at)),
+        None => store
+            .read_live(Key::Refunds(id))
+            .is_some_and(|refunds: Refunds| refunds.state == RefundState::Processing),
     }
 }
 
@@ -337,11 +365,7 @@ pub(crate) struct Payments {
 }
 
 impl Payments {
-    pub(crate) fn new(
-        infra: &Infra,
-        outbox: Arc<Outbox>,
-        provider: Arc<dyn Provider>,
-    ) -> Arc<Self> {
+    pub(crate) fn new(infra: &Infra, provider: Arc<dyn Provider>) -> Arc<Self> {
         let in_flight = Arc::new(InFlight::new());
         let actors = infra.mailboxes({
             let in_flight = in_flight.clone();
@@ -352,7 +376,6 @@ impl Payments {
                     id,
                     env: infra.env.clone(),
                     store: infra.store.clone(),
-                    outbox: outbox.clone(),
                     provider: provider.clone(),
                     in_flight: in_flight.clone(),
                 },
@@ -368,11 +391,9 @@ impl Payments {
         self.in_flight.open_ms(now)
     }
 
-    /// Charges the card of a payment or continues its refund, unless its actor does so already.
-    pub(crate) fn resume(&self, id: PaymentId) {
-        if !self.actors.contains(id) && self.actors.running() < PAYMENT_ACTORS_MAX {
-            self.actors.send(id, Message::Resume);
-        }
+    pub(crate) fn wake(&self, id: PaymentId, on_repair: &OnRepair) {
+        let has_room = self.actors.running() < PAYMENT_ACTORS_MAX;
+        self.actors.wake(id, on_repair, || has_room && needs_actor(&self.store, id));
     }
 
     /// Sends a message with a reply channel, and waits for the reply. Refuses the caller if too

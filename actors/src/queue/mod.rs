@@ -71,7 +71,6 @@ impl Actor for QueueActor {
     type Key = ZoneId;
     type Message = Message;
     const KIND: ActorKind = ActorKind::Queue;
-    const ON_RESTART: Option<Message> = Some(Message::Poll);
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         match message {
@@ -79,7 +78,7 @@ impl Actor for QueueActor {
             Message::Polled(seen, is_complete) => {
                 self.polling_since = None;
                 self.tracker.apply_poll(self.now(), &seen, is_complete);
-                self.reconcile().await;
+                self.update_queue().await;
                 self.read(ctx);
             }
             Message::Read(records) => {
@@ -87,7 +86,7 @@ impl Actor for QueueActor {
                 for (driver, record) in records {
                     self.tracker.read(now, driver, record);
                 }
-                self.reconcile().await;
+                self.update_queue().await;
             }
             Message::Next { request, until, reply } => {
                 let turn = self.next(&request, until).await;
@@ -96,12 +95,20 @@ impl Actor for QueueActor {
         }
     }
 
+    /// Only this actor changes the queue, and it has a timer. So a wake only has to start it.
+    async fn reconcile(&mut self, ctx: &Context<Self>) -> bool {
+        if self.queue.is_none() {
+            self.poll(ctx).await;
+        }
+        false
+    }
+
     fn stopped(&mut self) {
         self.lengths.lock().remove(&self.zone);
     }
 
-    fn booking(&self, message: &Message) -> Option<BookingId> {
-        if let Message::Next { request, .. } = message { Some(request.booking) } else { None }
+    fn booking(&self, message: Option<&Message>) -> Option<BookingId> {
+        if let Message::Next { request, .. } = message? { Some(request.booking) } else { None }
     }
 
     fn partition(id: ZoneId, partitions: &Partitions) -> Option<GroupId> {
@@ -193,7 +200,7 @@ impl QueueActor {
     }
 
     /// Updates the recorded queue to what this actor has received.
-    async fn reconcile(&mut self) {
+    async fn update_queue(&mut self) {
         let policy = self.env.policy.load_full();
         let Some((_, rules)) = self.zone(&policy) else { return };
         let Some(queue) = &self.queue else { return };
@@ -288,8 +295,7 @@ impl Queues {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let policy = self.env.policy.load_full();
-            let led =
-                |zone: &ZoneId| self.store.partitions.leader(zone.slot()) == Some(self.env.node);
+            let led = |zone: &ZoneId| self.store.leads(zone.slot());
             let mut zones: BTreeSet<ZoneId> =
                 policy.queue_zones.queues().map(QueueZone::id).filter(led).collect();
             // The queue of a removed zone must still be emptied.

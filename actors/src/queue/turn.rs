@@ -55,7 +55,7 @@ impl QueueActor {
                     let record = self.reader.driver_record(driver).await;
                     self.tracker.read(self.now(), driver, record);
                     // The driver may have refused an offer, or left, since the last check.
-                    self.reconcile().await;
+                    self.update_queue().await;
                 }
                 Pick::Wait => break,
                 Pick::Nobody if next.is_empty() => {

@@ -16,7 +16,6 @@ use crate::driver::tracker::DriverTracker;
 use crate::env::Env;
 use crate::history::reach_of;
 use crate::load_shedding::LoadShedder;
-use crate::outbox::Outbox;
 use crate::payments::Payments;
 use crate::peers::Peers;
 use crate::queue::Queues;
@@ -27,7 +26,6 @@ use crate::supply::search::Searcher;
 use crate::trip::Trips;
 use crate::{driver, payments};
 use domain::matching::dispatch::WIDEST_RADIUS_M;
-use domain::rides::booking::transfer;
 use domain::rides::trip::StepInitiator;
 use follow::Followers;
 use ledger::Reach;
@@ -37,7 +35,6 @@ use proto::code::{Code, Refusal};
 use proto::record::admin::map::NodeStats;
 use proto::record::command::{CarLocation, Command, Entity};
 use proto::record::payments::{AdjustmentKind, BalanceChange};
-use proto::record::people::party::Party;
 use proto::record::positions::cell::Demand;
 use proto::record::{Initiator, Key};
 use proto::rpc::{Accept, ActorRequest, Rpc, Submit};
@@ -51,7 +48,6 @@ pub(crate) struct Handlers {
     pub(crate) store: Arc<Store>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) shedder: Arc<LoadShedder>,
-    pub(crate) outbox: Arc<Outbox>,
     pub(crate) cells: Arc<Cells>,
     pub(crate) searcher: Arc<Searcher>,
     pub(crate) dispatcher: Arc<Dispatcher>,
@@ -145,7 +141,7 @@ impl Handlers {
             },
             Wake(rpc) => {
                 for (booking, car) in rpc.woken {
-                    self.dispatcher.wake(booking, car);
+                    self.dispatcher.driver_freed(booking, car);
                 }
                 Ok(())
             },
@@ -321,11 +317,6 @@ impl Handlers {
         if let Command::MergePerson { copy } = *command {
             return self.merge_person(copy).await;
         }
-        if let Command::Erase { party: Party::Driver(id), .. } = *command {
-            let erased = self.store.commit(None, *command).await?;
-            self.forget_driver(id);
-            return Ok(erased);
-        }
         if let Command::AdjustBalance { change: BalanceChange::Post { adjustment, force }, .. } =
             *command
             && adjustment.kind == AdjustmentKind::Payout
@@ -342,31 +333,16 @@ impl Handlers {
             let _permit = self.shedder.admit_read().await?;
             return self.store.commit(None, *command).await;
         }
-        let bypasses_actor =
-            matches!(*command, Command::RegisterDriver { .. } | Command::ChangeContacts { .. });
+        let bypasses_actor = matches!(
+            *command,
+            Command::RegisterDriver { .. } | Command::ChangeContacts { .. } | Command::Erase { .. }
+        );
         if let Key::Driver(id) = command.subject()
             && !bypasses_actor
         {
             let driver = self.drivers.change(id, idempotency, *command).await?;
             return Ok(Entity::Driver(Box::new(driver)));
         }
-        let moves_money = matches!(
-            *command,
-            Command::FundWallet { .. } | Command::PayShare { .. } | Command::CreditShare { .. }
-        );
-        let entity = self.store.commit(idempotency, *command).await?;
-        if moves_money && let Entity::Rider(rider) = &entity {
-            self.outbox.flush(rider.id);
-        }
-        if let Entity::Booking(booking) = &entity
-            && transfer::leaving_to(booking).or(transfer::left_to(booking)).is_some()
-        {
-            self.dispatcher.stop_search(booking.id);
-        }
-        if let Entity::Payment(payment) = &entity {
-            self.payments.resume(payment.id);
-            self.outbox.flush(payment.payer);
-        }
-        Ok(entity)
+        self.store.commit(idempotency, *command).await
     }
 }

@@ -32,11 +32,7 @@ impl Handlers {
             Party::Driver(_) => return Err(Code::UnauthorizedDriver.into()),
         };
         let command = Command::Rate { rider: trip.rider, trip: id, by_driver, stars };
-        let rider: proto::record::Rider = self.store.propose(idempotency, command).await?;
-        if rider.owed.is_some() {
-            self.outbox.flush(rider.id);
-        }
-        Ok(())
+        self.store.commit(idempotency, command).await.map(drop)
     }
 
     /// Merges a copy into its person. One that changes nothing costs no log entry, which matters
@@ -60,18 +56,7 @@ impl Handlers {
         let (Person::Party(Party::Driver(id)), true) = (person, is_registered) else {
             return self.store.commit(None, command).await;
         };
-        let merged = self.drivers.change(id, None, command).await;
-        if read(&Key::Driver(id).to_bytes()).is_none() {
-            self.forget_driver(id);
-        }
-        merged.map(|_| Entity::Nothing)
-    }
-
-    /// Stops the actor of an erased driver, and drops the soft state about them.
-    pub(super) fn forget_driver(&self, id: DriverId) {
-        self.drivers.actors.stop_where(|driver| *driver == id);
-        self.drivers.tracker.presence.remove_where(|driver| *driver == id);
-        self.backups.phones.remove_where(|driver| *driver == id);
+        self.drivers.change(id, None, command).await.map(|_| Entity::Nothing)
     }
 
     /// Returns how a party can be reached now.

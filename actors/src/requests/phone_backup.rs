@@ -16,12 +16,10 @@ mod phones;
 mod ride;
 
 use crate::deps::Vault;
-use crate::dispatch::Dispatcher;
 use crate::driver::Drivers;
 use crate::env::Env;
 use crate::peers::Peers;
 use crate::store::Store;
-use crate::trip::Trips;
 use exchange::{BackupExchange, PhoneCopy};
 use phones::PhoneRegistry;
 use proto::code::{Code, Refusal};
@@ -38,8 +36,6 @@ pub(crate) struct PhoneBackups {
     pub(crate) store: Arc<Store>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) drivers: Arc<Drivers>,
-    pub(crate) dispatcher: Arc<Dispatcher>,
-    pub(crate) trips: Arc<Trips>,
 }
 
 impl PhoneBackups {

@@ -14,8 +14,9 @@ use proto::backoff::Backoff;
 use proto::code::{Code, Refusal};
 use proto::{GroupId, MonoMs};
 use ractor::{ActorId, ActorRef, ActorRuntime};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 use tracing::{debug, error};
@@ -27,6 +28,9 @@ const BACKOFF_RESET_MS: u64 = 10_000;
 
 /// The channel for a response. It is no error if the caller has gone.
 pub(crate) type ReplySender<T> = oneshot::Sender<Result<T, Refusal>>;
+
+/// Comes with a wake that should find nothing to do, and is called if it does find work.
+pub(crate) type OnRepair = Option<Arc<dyn Fn() + Send + Sync>>;
 
 /// Waits for the response of an actor or task. Without one, the request may have taken effect, so
 /// the result is `RETRY`.
@@ -61,11 +65,27 @@ struct Entry<A: Actor> {
     actor: ActorRef<Envelope<A::Message>>,
     /// When the actor replaced a failed one, and the backoff for the next failure.
     restarted: Option<(MonoMs, Backoff)>,
+    mail: Arc<Mail>,
+}
+
+/// What waits in an actor's mailbox, besides its own timers and results.
+#[derive(Default)]
+struct Mail {
+    /// True while a wake waits. The actor clears it before it reads its record.
+    is_woken: AtomicBool,
+    requests: AtomicUsize,
 }
 
 impl<A: Actor> Entry<A> {
     fn send(&self, message: A::Message) -> bool {
-        self.actor.cast(Envelope::Message(message)).is_ok()
+        self.mail.requests.fetch_add(1, Ordering::AcqRel);
+        self.actor.cast(Envelope::Request(message)).is_ok()
+    }
+
+    fn wake(&self, on_repair: &OnRepair) {
+        if !self.mail.is_woken.swap(true, Ordering::AcqRel) {
+            let _has_failed = self.actor.cast(Envelope::Wake(on_repair.clone()));
+        }
     }
 }
 
@@ -105,6 +125,29 @@ impl<A: Actor> Mailboxes<A> {
         if let Some(entry) = self.get_or_spawn(&mut self.registry.write(), key) {
             entry.send(message);
         }
+    }
+
+    /// Makes the actor of a key [reconcile](Actor::reconcile). Wakes coalesce while they wait in
+    /// the mailbox. If there is no actor, one is started only if `needs_actor` returns true.
+    pub(crate) fn wake(
+        self: &Arc<Self>,
+        key: A::Key,
+        on_repair: &OnRepair,
+        needs_actor: impl FnOnce() -> bool,
+    ) {
+        if let Some(entry) = self.registry.read().running.get(&key) {
+            return entry.wake(on_repair);
+        }
+        if needs_actor()
+            && let Some(entry) = self.get_or_spawn(&mut self.registry.write(), key)
+        {
+            entry.wake(on_repair);
+        }
+    }
+
+    /// Returns the keys of the running actors.
+    pub(crate) fn keys(&self) -> Vec<A::Key> {
+        self.registry.read().running.keys().copied().collect()
     }
 
     /// Sends a message with a reply channel, and waits for the response.
@@ -172,12 +215,13 @@ impl<A: Actor> Mailboxes<A> {
             return None;
         }
         Some(registry.running.entry(key).or_insert_with(|| {
-            let adapter = Adapter { key, mailboxes: Arc::clone(self) };
+            let mail = Arc::<Mail>::default();
+            let adapter = Adapter { key, mailboxes: Arc::clone(self), mail: Arc::clone(&mail) };
             let state = Box::new((self.factory)(key));
             let supervisor = self.supervisor.actor.get_cell();
             let (actor, _) = ActorRuntime::spawn_linked_instant(None, adapter, state, supervisor)
                 .expect("only a duplicate name fails a spawn");
-            Entry { actor, restarted: None }
+            Entry { actor, restarted: None, mail }
         }))
     }
 
@@ -213,9 +257,7 @@ impl<A: Actor> Mailboxes<A> {
         let Some(entry) = self.get_or_spawn(&mut registry, key) else { return };
         debug!(kind = %A::KIND, %key, "restarted actor");
         entry.restarted = Some((self.supervisor.clock.mono(), backoff));
-        if let Some(message) = A::ON_RESTART {
-            entry.send(message);
-        }
+        entry.wake(&None);
     }
 }
 
@@ -224,8 +266,8 @@ impl<A: Actor> Children for Mailboxes<A> {
         ActorStats { kind: A::KIND, running: self.running(), failures: self.failures.get() }
     }
 
-    fn stop_partitions(&self, partitions: &Partitions, lost: &BTreeSet<GroupId>) {
-        self.stop_where(|key| A::partition(*key, partitions).is_some_and(|it| lost.contains(&it)));
+    fn stop_partitions(&self, partitions: &Partitions, is_lost: &dyn Fn(GroupId) -> bool) {
+        self.stop_where(|key| A::partition(*key, partitions).is_some_and(is_lost));
     }
 
     fn stop_all(&self) {

@@ -14,14 +14,14 @@ mod mailboxes;
 pub(crate) use faults::FailPoints;
 pub use faults::{FailPoint, INJECTED_PANIC, PanicInjector};
 pub(crate) use mailboxes::context::Context;
-pub(crate) use mailboxes::{Mailboxes, ReplySender, response_of};
+pub(crate) use mailboxes::{Mailboxes, OnRepair, ReplySender, response_of};
 
 use ledger::Partitions;
 use parking_lot::Mutex;
 use proto::units::Clock;
 use proto::{BookingId, GroupId};
 use ractor::{ActorProcessingErr, ActorRef, ActorRuntime, SupervisionEvent};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fmt::Display;
 use std::sync::{Arc, Weak};
@@ -88,8 +88,6 @@ pub(crate) trait Actor: Sized + Send + 'static {
     type Key: Copy + Ord + Display + Send + Sync + 'static;
     type Message: Send + 'static;
     const KIND: ActorKind;
-    /// The first message after a restart. It makes the actor resume the work of its predecessor.
-    const ON_RESTART: Option<Self::Message>;
 
     fn handle(
         &mut self,
@@ -97,14 +95,21 @@ pub(crate) trait Actor: Sized + Send + 'static {
         message: Self::Message,
     ) -> impl Future<Output = ()> + Send;
 
+    /// Compares the actor's record with its state, and starts the work that is missing. It runs
+    /// after each [wake](Mailboxes::wake), and first of all after a restart. Returns true if it has
+    /// started work that a command had caused, and false if there was none or a deadline caused it.
+    fn reconcile(&mut self, _: &Context<Self>) -> impl Future<Output = bool> + Send {
+        std::future::ready(false)
+    }
+
     /// Sets the first timers. It must not panic, because the actor is not supervised yet.
     fn started(&self, _: &Context<Self>) {}
 
     /// Cleans up after the last message, also after a panic.
     fn stopped(&mut self) {}
 
-    /// Returns the booking that a message concerns, for the log.
-    fn booking(&self, _: &Self::Message) -> Option<BookingId> {
+    /// Returns the booking that a message or a wake concerns, for the log.
+    fn booking(&self, _: Option<&Self::Message>) -> Option<BookingId> {
         None
     }
 
@@ -115,7 +120,7 @@ pub(crate) trait Actor: Sized + Send + 'static {
 /// The [`Mailboxes`] of any kind of actor.
 trait Children: Send + Sync {
     fn stats(&self) -> ActorStats;
-    fn stop_partitions(&self, partitions: &Partitions, lost: &BTreeSet<GroupId>);
+    fn stop_partitions(&self, partitions: &Partitions, is_lost: &dyn Fn(GroupId) -> bool);
     fn stop_all(&self);
 }
 
@@ -187,8 +192,12 @@ impl Supervisor {
     }
 
     /// Stops the actors of partitions in which this node's term has ended.
-    pub(crate) fn stop_partitions(&self, partitions: &Partitions, lost: &BTreeSet<GroupId>) {
-        self.children().iter().for_each(|kind| kind.stop_partitions(partitions, lost));
+    pub(crate) fn stop_partitions(
+        &self,
+        partitions: &Partitions,
+        is_lost: impl Fn(GroupId) -> bool,
+    ) {
+        self.children().iter().for_each(|kind| kind.stop_partitions(partitions, &is_lost));
     }
 
     pub(crate) fn stop_all(&self) {

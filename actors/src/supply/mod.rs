@@ -84,9 +84,6 @@ pub(crate) enum Message {
     Forget(DriverId, Option<WallMs>),
     /// The hash ring has changed, or busy cells have been split or merged.
     RingChanged,
-    /// This actor has restarted after a failure, and may have missed changes in drivers'
-    /// availability.
-    Restarted,
     Tick,
 }
 
@@ -105,7 +102,6 @@ impl Actor for SupplyActor {
     type Key = u64;
     type Message = Message;
     const KIND: ActorKind = ActorKind::Supply;
-    const ON_RESTART: Option<Message> = Some(Message::Restarted);
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         match message {
@@ -138,9 +134,6 @@ impl Actor for SupplyActor {
                 self.cell.state.lock().supply.forget(driver, at);
             }
             Message::RingChanged => self.check_ownership(ctx),
-            Message::Restarted => {
-                self.cell.refresh_availability(&self.lookup, self.env.clock.mono(), |_| true)
-            }
             Message::Tick => self.tick(ctx),
         }
     }
@@ -159,8 +152,15 @@ impl Actor for SupplyActor {
         self.table.remove_if(&self.cell, |_| true);
     }
 
-    fn booking(&self, message: &Message) -> Option<BookingId> {
-        if let Message::Withdraw { booking, .. } = message { Some(*booking) } else { None }
+    /// A cell has no record, so only a restart wakes its actor. That actor may have missed changes
+    /// in drivers' availability.
+    async fn reconcile(&mut self, _: &Context<Self>) -> bool {
+        self.cell.refresh_availability(&self.lookup, self.env.clock.mono(), |_| true);
+        false
+    }
+
+    fn booking(&self, message: Option<&Message>) -> Option<BookingId> {
+        if let Message::Withdraw { booking, .. } = message? { Some(*booking) } else { None }
     }
 
     fn partition(_: u64, _: &Partitions) -> Option<GroupId> {

@@ -6,14 +6,15 @@ use crate::stages::{Stage, Stages};
 use domain::machine::Machine;
 use domain::payments::provider::*;
 use ledger::{
-    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Pair, Refused,
-    Selected, Selector, Term,
+    AppliedCommand, BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage,
+    Pair, Refused, Selected, Selector, Term,
 };
 use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::machine::{Level, StateMachine};
 use proto::random::RandomSource;
 use proto::record::Key;
+use proto::record::command::Proposal;
 use proto::record::matching::explain::Explanation;
 use proto::record::payments::{Card, RefundState, Returned};
 use proto::record::phone_backup::{Backup, BackupKey};
@@ -26,12 +27,15 @@ use samples::clock::TokioClock;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
-use tokio::sync::watch;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+use tokio::sync::{broadcast, watch};
 
 pub(super) const NODE: NodeId = NodeId(1);
 /// The wall time at which each test starts.
 pub(super) const START: WallMs = WallMs(1_800_000_000_000);
+/// So long that an idle trip actor has stopped by then.
+pub(super) const LATE_COMMIT: Duration = Duration::from_secs(22);
 
 /// One partition with the real state machine, a router to the same node, and a payment provider.
 pub(super) struct Fakes {
@@ -42,10 +46,14 @@ pub(super) struct Fakes {
     pub(super) charges: AtomicU64,
     /// The number of log entries.
     pub(super) proposals: AtomicU64,
+    pub(super) progress_reports: AtomicU64,
     /// The response of another node to the next search.
     pub(super) found_by_peer: Mutex<Option<Found>>,
-    /// While it is false, the periodic scan finds nothing, so only the supervisor can resume work.
-    pub(super) lists_open_work: AtomicBool,
+    /// The name of a command whose next proposer gives up after a second, and which is committed
+    /// [`LATE_COMMIT`] after its proposal.
+    pub(super) next_late_commit: Mutex<Option<&'static str>>,
+    /// While it is true, no applied command wakes an actor.
+    pub(super) loses_wakes: AtomicBool,
     /// What the provider says has gone back to the payer of any payment.
     pub(super) returned: Mutex<Returned>,
     pub(super) archive_lost_at: Mutex<Option<WallMs>>,
@@ -53,12 +61,14 @@ pub(super) struct Fakes {
     pub(super) is_archive_down: AtomicBool,
     machine: Mutex<Machine>,
     archive: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
+    applied_commands: broadcast::Sender<AppliedCommand>,
     sequence: AtomicU64,
+    this: Weak<Self>,
 }
 
 impl Fakes {
-    pub(super) fn new() -> Self {
-        Self {
+    pub(super) fn new() -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
             clock: Arc::new(TokioClock::starting_at(START)),
             runtime: OnceLock::new(),
             leadership: watch::Sender::new(
@@ -66,15 +76,31 @@ impl Fakes {
             ),
             charges: AtomicU64::new(0),
             proposals: AtomicU64::new(0),
+            progress_reports: AtomicU64::new(0),
             found_by_peer: Mutex::default(),
-            lists_open_work: AtomicBool::new(false),
+            next_late_commit: Mutex::default(),
+            loses_wakes: AtomicBool::new(false),
             returned: Mutex::default(),
             archive_lost_at: Mutex::default(),
             is_archive_down: AtomicBool::new(false),
             machine: Mutex::default(),
             archive: Mutex::default(),
+            applied_commands: broadcast::Sender::new(8_192),
             sequence: AtomicU64::new(1),
+            this: this.clone(),
+        })
+    }
+
+    fn apply(&self, group: GroupId, command: &[u8]) -> Committed {
+        let (at, index) = (self.clock.wall(), self.proposals.fetch_add(1, Relaxed) + 1);
+        let applied = self.machine.lock().apply(at, Level::KNOWN, command);
+        self.archive.lock().extend(applied.archived);
+        if !self.loses_wakes.load(Relaxed) {
+            let (wakes, has_events) = (applied.wakes.into(), !applied.events.is_empty());
+            let _unheard =
+                self.applied_commands.send(AppliedCommand { group, index, wakes, has_events });
         }
+        Committed { index, at, outcome: applied.outcome }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
@@ -94,12 +120,24 @@ fn ok<T: Send + 'static, E>(value: T) -> BoxFuture<'static, Result<T, E>> {
 }
 
 impl Ledger for Fakes {
-    fn propose(&self, _: GroupId, command: Vec<u8>) -> BoxFuture<'_, Result<Committed, Refused>> {
-        let at = self.clock.wall();
-        self.proposals.fetch_add(1, Relaxed);
-        let applied = self.machine.lock().apply(at, Level::KNOWN, &command);
-        self.archive.lock().extend(applied.archived);
-        ok(Committed { index: self.sequence.fetch_add(1, Relaxed), at, outcome: applied.outcome })
+    fn propose(
+        &self,
+        group: GroupId,
+        command: Vec<u8>,
+    ) -> BoxFuture<'_, Result<Committed, Refused>> {
+        let name = proto::codec::decode::<Proposal>(&command).unwrap().command.name();
+        if self.next_late_commit.lock().take_if(|late| *late == name).is_none() {
+            return ok(self.apply(group, &command));
+        }
+        let this = self.this.upgrade().unwrap();
+        tokio::spawn(async move {
+            tokio::time::sleep(LATE_COMMIT).await;
+            this.apply(group, &command);
+        });
+        Box::pin(async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            Err(Refused::Unknown)
+        })
     }
     fn read(
         &self,
@@ -150,8 +188,7 @@ impl Ledger for Fakes {
         unimplemented!()
     }
     fn open_work(&self, _: GroupId) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Refused>> {
-        let is_listed = self.lists_open_work.load(Relaxed);
-        ok(if is_listed { self.machine.lock().open_work() } else { Vec::new() })
+        ok(self.machine.lock().open_work())
     }
     fn event_page(
         &self,
@@ -168,13 +205,16 @@ impl Ledger for Fakes {
         unimplemented!()
     }
     fn applied_until(&self, _: GroupId) -> Result<(u64, WallMs), Refused> {
-        Ok((self.sequence.load(Relaxed) - 1, self.clock.wall()))
+        Ok((self.proposals.load(Relaxed), START))
     }
     fn changes(&self, _: GroupId, _: u64) -> Result<proto::machine::RecentChanges, Refused> {
         unimplemented!()
     }
     fn applied(&self) -> watch::Receiver<()> {
         unimplemented!()
+    }
+    fn applied_commands(&self) -> broadcast::Receiver<AppliedCommand> {
+        self.applied_commands.subscribe()
     }
     fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.subscribe()
@@ -187,6 +227,8 @@ impl Ledger for Fakes {
 impl Router for Fakes {
     fn send(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
         let Request::Actors(request) = request else { unimplemented!() };
+        let is_report = matches!(request, ActorRequest::SetProgress(_));
+        self.progress_reports.fetch_add(is_report.into(), Relaxed);
         if let ActorRequest::Search(search) = &request
             && search.node != NODE
         {
@@ -287,8 +329,6 @@ impl Explanations for Fakes {
 }
 
 impl Notifications for Fakes {
-    fn committed(&self, _: GroupId, _: u64) {}
-
     fn can_push(&self, _: DriverId, devices: &[proto::record::notifications::Device]) -> bool {
         !devices.is_empty()
     }

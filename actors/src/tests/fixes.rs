@@ -6,7 +6,7 @@ const COARSE_M: u16 = 3_000;
 
 impl World {
     /// Lets `dee` send a new fix every five seconds.
-    async fn ping_for(&self, seconds: u64, point: Point, accuracy_m: u16) {
+    pub(super) async fn ping_for(&self, seconds: u64, point: Point, accuracy_m: u16) {
         for _ in 0..seconds / 5 {
             advance(4_900).await;
             self.ping_fix(dee(), point, accuracy_m, 0).await;

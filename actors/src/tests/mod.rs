@@ -34,6 +34,7 @@ use proto::{BookingId, DriverId, OfferId, Point, RegionId, RiderId, Scope, codec
 use samples::{ada, dee, point};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 async fn advance(ms: u64) {
@@ -61,6 +62,15 @@ struct World {
     level: Arc<Mutex<Level>>,
 }
 
+/// Every test also checks that the log has started all work, and not the resync.
+impl Drop for World {
+    fn drop(&mut self) {
+        if !std::thread::panicking() && !self.fakes.loses_wakes.load(Ordering::Relaxed) {
+            assert_eq!(self.runtime.counters().resync_repairs.get(), 0);
+        }
+    }
+}
+
 impl World {
     async fn new(policy: Policy) -> Self {
         Self::with_members(policy, &[NODE]).await
@@ -68,7 +78,7 @@ impl World {
 
     /// Each member is a replica of every cell. Only [`NODE`] runs actors.
     async fn with_members(policy: Policy, ids: &[proto::NodeId]) -> Self {
-        let fakes = Arc::new(Fakes::new());
+        let fakes = Fakes::new();
         let clock = Arc::clone(&fakes.clock);
         let policy = Arc::new(ArcSwap::from_pointee(policy.into()));
         let eta =

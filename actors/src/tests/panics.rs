@@ -9,7 +9,6 @@ use proto::record::payments::PaymentState;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::{Payment, Queue};
 use proto::rpc::{AddTrail, Search};
-use std::sync::atomic::Ordering;
 
 #[tokio::test(start_paused = true)]
 async fn a_supply_actor_restarts_empty_and_keeps_the_pings_of_its_backoff() {

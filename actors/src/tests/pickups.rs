@@ -1,7 +1,6 @@
 //! Who keeps a ride on the way to the pickup, and who loses it to a free car 20 s from the rider.
 
 use super::*;
-use std::sync::atomic::Ordering::Relaxed;
 
 const FREE_CAR: DriverId = DriverId::from_raw(77);
 
@@ -9,7 +8,6 @@ impl World {
     /// Returns a world in which `dee` has accepted a ride from this far away, in seconds.
     pub(super) async fn with_promise(drive_s: u64) -> (Self, Trip) {
         let world = Self::new(Policy::default()).await;
-        world.fakes.lists_open_work.store(true, Relaxed);
         world.add_driver(dee(), away(drive_s)).await;
         world.book().await;
         let trip = world.accept(dee()).await.unwrap();
@@ -101,7 +99,6 @@ async fn a_punctual_driver_needs_no_watch() {
 async fn a_next_ride_goes_to_a_free_car_for_as_long_as_the_earlier_trip_runs() {
     for comes_on_duty_s in [0, 200] {
         let world = World::with_driver().await;
-        world.fakes.lists_open_work.store(true, Relaxed);
         let bob = RiderId::of_name("bob");
         world.add_rider(bob).await;
         world.book_for(bob).await;

@@ -2,22 +2,24 @@
 
 use super::advance;
 use super::fakes::START;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender, Supervisor};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, OnRepair, ReplySender, Supervisor};
 use ledger::Partitions;
 use proto::{Code, GroupId};
 use samples::clock::TokioClock;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// The key of an actor that panics whenever it recovers.
+/// The key of an actor that panics whenever it is woken.
 const POISONED: u8 = 0;
 
 enum Message {
-    Recover,
     Ping(ReplySender<()>),
     Panic,
     PanicInTask,
     PanicInTaskWhileBusy,
     PanicWhileDraining,
+    Stop,
+    StopIfIdle,
 }
 
 struct Fragile(u8);
@@ -26,12 +28,12 @@ impl Actor for Fragile {
     type Key = u8;
     type Message = Message;
     const KIND: ActorKind = ActorKind::Trip;
-    const ON_RESTART: Option<Message> = Some(Message::Recover);
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         match message {
-            Message::Recover => assert_ne!(self.0, POISONED),
             Message::Ping(reply) => reply.send(Ok(())).unwrap(),
+            Message::Stop => ctx.stop_when_drained(),
+            Message::StopIfIdle => ctx.stop_if_idle(),
             Message::Panic => panic!("on request"),
             Message::PanicInTask => ctx.spawn(async { panic!("on request") }),
             Message::PanicInTaskWhileBusy => {
@@ -44,6 +46,12 @@ impl Actor for Fragile {
                 panic!("on request");
             }
         }
+    }
+
+    async fn reconcile(&mut self, _: &Context<Self>) -> bool {
+        assert_ne!(self.0, POISONED);
+        advance(1).await;
+        true
     }
 
     fn partition(_: u8, _: &Partitions) -> Option<GroupId> {
@@ -74,7 +82,7 @@ async fn failed_actors_are_not_counted_as_running_until_they_restart() {
 #[tokio::test(start_paused = true)]
 async fn messages_do_not_bypass_the_backoff_of_an_actor_that_always_panics() {
     let (actors, stats) = start();
-    actors.send(POISONED, Message::Recover);
+    actors.wake(POISONED, &None, || true);
     for _ in 0..1_200 {
         assert_eq!(actors.call(POISONED, Message::Ping).await.unwrap_err().code, Code::Retry);
         advance(100).await;
@@ -122,4 +130,46 @@ async fn an_actor_that_is_stopped_during_its_backoff_does_not_restart() {
     actors.stop_where(|_| true);
     advance(1_000).await;
     assert_eq!(stats(), (0, 1));
+}
+
+/// Returns a wake that counts how often it is handled.
+fn counted_wake() -> (OnRepair, Arc<AtomicU64>) {
+    let count = Arc::new(AtomicU64::new(0));
+    let counted = Arc::clone(&count);
+    (Some(Arc::new(move || _ = counted.fetch_add(1, Relaxed))), count)
+}
+
+#[tokio::test(start_paused = true)]
+async fn wakes_coalesce_in_the_mailbox_but_not_with_one_that_is_being_handled() {
+    let ((actors, stats), (wake, handled)) = (start(), counted_wake());
+    actors.wake(1, &wake, || false);
+    assert_eq!(stats(), (0, 0), "it needs no actor");
+    (0..100).for_each(|_| actors.wake(1, &wake, || true));
+    tokio::time::sleep(std::time::Duration::from_micros(100)).await;
+    actors.wake(1, &wake, || false);
+    advance(10).await;
+    assert_eq!(handled.load(Relaxed), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_actor_does_not_stop_while_a_wake_is_in_its_mailbox() {
+    let (actors, stats) = start();
+    actors.send(1, Message::Stop);
+    actors.wake(1, &None, || false);
+    advance(10).await;
+    assert_eq!(stats(), (1, 0));
+    actors.send(1, Message::Stop);
+    advance(10).await;
+    assert_eq!(stats(), (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_actor_is_not_idle_while_a_request_waits() {
+    let (actors, stats) = start();
+    actors.send(1, Message::StopIfIdle);
+    actors.call(1, Message::Ping).await.unwrap();
+    assert_eq!(stats(), (1, 0));
+    actors.send(1, Message::StopIfIdle);
+    advance(1).await;
+    assert_eq!(stats(), (0, 0));
 }

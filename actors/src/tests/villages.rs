@@ -13,7 +13,6 @@ use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use samples::tiers::count_for_tier;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering::Relaxed;
 
 type Class = (VehicleType, Capabilities);
 const SEDAN: Class = (VehicleType::SEDAN, Capabilities(0));
@@ -30,7 +29,6 @@ struct Village {
 impl Village {
     async fn new() -> Self {
         let world = World::new(Policy::default()).await;
-        world.fakes.lists_open_work.store(true, Relaxed);
         Self { world, cars: BTreeMap::new(), riders: 0 }
     }
 

@@ -59,24 +59,16 @@ impl Car {
 pub(crate) struct ActiveTrips(Mutex<BTreeMap<TripId, Car>>);
 
 impl ActiveTrips {
-    /// Adds a trip that is under way, and removes one that is not.
-    pub(crate) fn update(&self, trip: &Trip) {
-        match trip.state {
-            TripState::InProgress | TripState::Paused => {
-                let car = Car { driver: trip.driver, late_ms: i64::MAX, last_ping: None };
-                self.0.lock().entry(trip.id).or_insert(car);
-            }
-            TripState::Assigned
-            | TripState::Arrived
-            | TripState::Completed
-            | TripState::Cancelled => {
-                self.0.lock().remove(&trip.id);
-            }
+    /// Adds a trip that is under way, and removes one that is not. Returns true if that is news.
+    pub(crate) fn update(&self, trip: &Trip) -> bool {
+        let mut cars = self.0.lock();
+        if !matches!(trip.state, TripState::InProgress | TripState::Paused) {
+            return cars.remove(&trip.id).is_some();
         }
-    }
-
-    pub(crate) fn has(&self, trip: TripId) -> bool {
-        self.0.lock().contains_key(&trip)
+        let is_new = !cars.contains_key(&trip.id);
+        let car = Car { driver: trip.driver, late_ms: i64::MAX, last_ping: None };
+        cars.entry(trip.id).or_insert(car);
+        is_new
     }
 
     pub(crate) fn under_way(&self) -> BTreeMap<TripId, DriverId> {

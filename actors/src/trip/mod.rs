@@ -14,28 +14,29 @@ use crate::deps::Alarms;
 use crate::dispatch::Dispatcher;
 use crate::env::Env;
 use crate::infra::Infra;
-use crate::outbox::Outbox;
-use crate::payments::Payments;
 use crate::peers::Peers;
-use crate::retry::{BACKOFF, RETRY_DELAY, retry};
+use crate::retry::{BACKOFF, retry};
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, OnRepair, ReplySender};
 use domain::payments::payment;
 use domain::people::strikes;
 use domain::seeded_bugs::SeededBug;
 use ledger::Partitions;
 use live_positions::ActiveTrips;
+use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
+use proto::record::rides::itinerary::Progress;
 use proto::record::{Key, Trip, TripState};
 use proto::rpc::{LastPosition, ReleaseDriver, Request, Rpc};
-use proto::{BookingId, GroupId, PaymentId, TripId, WallMs};
+use proto::{BookingId, GroupId, TripId, WallMs};
 use safety::Checks;
 use samples::Samples;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tracing::{debug, warn};
+use tracing::debug;
 use trail::TrailActor;
 use watch::Watch;
 
@@ -48,11 +49,6 @@ pub(crate) enum Message {
         idempotency: Option<Idempotency>,
         reply: ReplySender<Trip>,
     },
-    /// Reload the trip and do its pending work. Sent when this node becomes the partition's leader,
-    /// or when the outcome of a command is unknown.
-    Recover,
-    /// The driver has been released.
-    Released,
     /// Check whether the driver's earlier ride delays this trip too long, or whether a waiting
     /// driver is still at the pickup.
     Check,
@@ -70,10 +66,7 @@ pub(crate) struct TripActor {
     env: Arc<Env>,
     store: Arc<Store>,
     peers: Arc<Peers>,
-    live: Arc<ActiveTrips>,
     samples: Arc<Samples>,
-    outbox: Arc<Outbox>,
-    payments: Arc<Payments>,
     dispatcher: Arc<Dispatcher>,
 }
 
@@ -81,7 +74,6 @@ impl Actor for TripActor {
     type Key = TripId;
     type Message = Message;
     const KIND: ActorKind = ActorKind::Trip;
-    const ON_RESTART: Option<Message> = Some(Message::Recover);
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         match message {
@@ -90,59 +82,42 @@ impl Actor for TripActor {
                     car.away_at = self.watch.unseen_at(&*self.env.clock);
                 }
                 self.was_active = true;
-                let stepped = self.store.propose::<Trip>(idempotency, *command).await;
-                match &stepped {
-                    Ok(trip) => self.follow_up(ctx, trip),
-                    // The command may have been committed despite the error.
-                    Err(refusal) if refusal.code.retryable() => {
-                        ctx.send_after(RETRY_DELAY, Message::Recover);
-                    }
-                    // The step requires a longer wait at the pickup. But a wait counts only while
-                    // this actor checks the car's position, and those checks are not running, for
-                    // example after a change of leader. `Recover` starts them.
-                    Err(refusal) if refusal.code == Code::WaitLonger && !self.watch.is_active() => {
-                        ctx.send(Message::Recover);
-                    }
-                    Err(_) => {}
-                }
-                let _caller_gone = reply.send(stepped);
-            }
-            Message::Recover => match self.store.trip(self.id).await {
-                Ok(trip) => self.follow_up(ctx, &trip),
-                Err(refusal) if refusal.code == Code::NotOwner => {
-                    ctx.stop_when_drained();
-                }
-                Err(refusal) => {
-                    warn!(trip = %self.id, error = %refusal, "failed to recover a trip, retrying");
-                    ctx.send_after(RETRY_DELAY, Message::Recover);
-                }
-            },
-            Message::Released => {
-                let command = Command::Released { trip: self.id };
-                match self.store.propose::<Trip>(None, command).await {
-                    Ok(trip) => {
-                        debug!(driver = %trip.driver, "driver released");
-                        assert!(!self.env.seeded_bugs.has(SeededBug::TripActorPanics));
-                        self.samples.add_trip(&self.store, &trip);
-                        if payment::is_charged(&trip) {
-                            self.outbox.flush(trip.rider);
-                        }
-                        ctx.stop_when_drained();
-                    }
-                    Err(_) => {
-                        ctx.send_after(RETRY_DELAY, Message::Released);
-                    }
-                }
+                let _caller_gone = reply.send(self.store.propose(idempotency, *command).await);
             }
             Message::Check => self.check(ctx),
             Message::CarLocated(at, seen) => self.check_car(at, seen),
             Message::IdleCheck => {
-                if self.releasing || self.watch.is_active() || self.was_active {
-                    self.was_active = false;
-                    ctx.send_after(IDLE_TIMEOUT, Message::IdleCheck);
+                let was_active = std::mem::take(&mut self.was_active);
+                if !was_active && !self.releasing && !self.watch.is_active() {
+                    ctx.stop_or_send(Message::IdleCheck);
                 } else {
-                    ctx.stop_when_drained();
+                    ctx.send_after(IDLE_TIMEOUT, Message::IdleCheck);
                 }
+            }
+        }
+    }
+
+    async fn reconcile(&mut self, ctx: &Context<Self>) -> bool {
+        let trip = self.store.read_live::<Trip>(Key::Trip(self.id));
+        if let Some(trip) = &trip {
+            debug!(state = ?trip.state, "trip updated");
+        }
+        match trip {
+            Some(trip) if trip.release_due || !trip.state.is_over() => {
+                let before = (self.releasing, self.watch.is_active());
+                self.schedule_check(ctx, &trip);
+                self.release_if_due(ctx, &trip);
+                before < (self.releasing, self.watch.is_active())
+            }
+            finished => {
+                if let Some(trip) = finished.filter(|_| self.releasing) {
+                    debug!(driver = %trip.driver, "driver released");
+                    assert!(!self.env.seeded_bugs.has(SeededBug::TripActorPanics));
+                    self.samples.add_trip(&self.store, &trip);
+                }
+                self.releasing = false;
+                ctx.stop_when_drained();
+                false
             }
         }
     }
@@ -155,7 +130,7 @@ impl Actor for TripActor {
         self.dispatcher.waiting_cars.remove(self.id);
     }
 
-    fn booking(&self, _: &Message) -> Option<BookingId> {
+    fn booking(&self, _: Option<&Message>) -> Option<BookingId> {
         self.store.read_local(Key::Trip(self.id)).map(|trip: Trip| trip.booking)
     }
 
@@ -165,47 +140,21 @@ impl Actor for TripActor {
 }
 
 impl TripActor {
-    /// Starts the work that a trip's new state requires, such as releasing the driver and
-    /// collecting the payment.
-    fn follow_up(&mut self, ctx: &Context<Self>, trip: &Trip) {
-        // `trip` may be stale, because a repeated request gets the stored first response. So read
-        // the current record.
-        match self.store.read_local::<Trip>(Key::Trip(self.id)) {
-            Some(newest) => {
-                debug!(state = ?newest.state, "trip updated");
-                self.live.update(&newest);
-                self.schedule_check(ctx, &newest);
-            }
-            None => self.live.remove_where(|trip| trip == self.id),
-        }
-        self.release_if_due(ctx, trip);
-        self.report_progress(ctx, trip);
-        self.dispatcher.trip_advanced(trip);
-        if trip.release_due && payment::is_charged(trip) {
-            self.payments.resume(PaymentId::of(trip.id));
-        }
-        if let Some(booking) = trip.replaced_by {
-            // Start the search of the replacement booking. If this node fails first, the next
-            // leader finds that booking and starts it.
-            self.dispatcher.recover(booking);
-        }
-    }
-
     /// If the trip is over, repeats `ReleaseDriver` until the driver's actor has committed the
-    /// release.
+    /// release, and then records that. If this actor stops, the trip's next actor continues.
     fn release_if_due(&mut self, ctx: &Context<Self>, trip: &Trip) {
         let Some(request) = release_request(trip).filter(|_| !self.releasing) else { return };
         self.releasing = true;
-        let peers = Arc::clone(&self.peers);
+        let (id, store, peers) = (self.id, Arc::clone(&self.store), Arc::clone(&self.peers));
         let actor = ctx.clone();
         ctx.spawn(async move {
             let release = || peers.send(request.clone());
             let is_erased = |refusal: &Refusal| refusal.code == Code::DriverNotFound;
-            // If this actor stops, the trip's next actor continues the release.
             let should_retry = |refusal: &Refusal| !is_erased(refusal) && actor.is_running();
             let released = retry(BACKOFF, release, should_retry).await;
             if released.as_ref().err().is_none_or(is_erased) {
-                actor.send(Message::Released);
+                let record = || store.commit(None, Command::Released { trip: id });
+                let _stopped = retry(BACKOFF, record, |_| actor.is_running()).await;
             }
         });
     }
@@ -232,7 +181,9 @@ pub(crate) struct Trips {
     /// batched commit, so many of them could crowd out other requests.
     trail_permits: Semaphore,
     checks: Checks,
-    live: Arc<ActiveTrips>,
+    live: ActiveTrips,
+    /// The progress that was last sent to each driver's partition.
+    reported: Mutex<BTreeMap<TripId, Progress>>,
     pub(crate) samples: Arc<Samples>,
     env: Arc<Env>,
     store: Arc<Store>,
@@ -245,14 +196,10 @@ impl Trips {
     pub(crate) fn new(
         infra: &Infra,
         dispatcher: Arc<Dispatcher>,
-        payments: Arc<Payments>,
-        outbox: Arc<Outbox>,
         alarms: Arc<dyn Alarms>,
     ) -> Arc<Self> {
-        let live = Arc::<ActiveTrips>::default();
         let samples = Arc::<Samples>::default();
         let actors = infra.mailboxes({
-            let live = live.clone();
             let samples = samples.clone();
             let dispatcher = dispatcher.clone();
             move |infra, id| TripActor {
@@ -263,10 +210,7 @@ impl Trips {
                 env: infra.env.clone(),
                 store: infra.store.clone(),
                 peers: infra.peers.clone(),
-                live: live.clone(),
                 samples: samples.clone(),
-                outbox: outbox.clone(),
-                payments: payments.clone(),
                 dispatcher: dispatcher.clone(),
             }
         });
@@ -275,7 +219,8 @@ impl Trips {
             trails: infra.mailboxes(|infra, _| TrailActor::new(infra)),
             trail_permits: Semaphore::new(IN_FLIGHT_MAX / 4),
             checks: Checks::default(),
-            live,
+            live: ActiveTrips::default(),
+            reported: Mutex::default(),
             samples,
             env: infra.env.clone(),
             store: infra.store.clone(),
@@ -285,36 +230,24 @@ impl Trips {
         })
     }
 
-    /// Starts any missing actors for an unfinished trip. A trip in progress needs no actor, but an
-    /// ended trip needs one until its driver is released.
-    pub(crate) fn recover(&self, id: TripId) {
-        let needs_actor = match self.store.read_local::<Trip>(Key::Trip(id)) {
-            Some(trip) if trip.state == TripState::Assigned => {
-                self.dispatcher.watch_pickup(&trip);
-                trip.after.is_some() && !self.actors.contains(id)
-            }
-            Some(trip) => trip.release_due || !self.live.has(id),
-            None => true,
-        };
-        if needs_actor {
-            self.actors.send(id, Message::Recover);
+    /// Wakes a trip's actor. It is needed to watch a wait or to release the driver, so a trip under
+    /// way has none. Such a trip is only listed for its live positions, and its progress is sent.
+    pub(crate) fn wake(&self, trip: &Trip, mut on_repair: &OnRepair) {
+        if self.live.update(trip) {
+            on_repair.iter().for_each(|report| report());
         }
-    }
-
-    /// Returns true if recovery can skip a trip, because its running actor has done all pending
-    /// work.
-    ///
-    /// That an actor runs is not enough. It may not know the trip's state, because a cancellation
-    /// bypasses the actor, and a step can be committed after the actor has given up on it.
-    pub(crate) fn is_attended(&self, id: TripId) -> bool {
-        let has_work = |trip: Trip| match trip.state {
-            // The search for a better driver may need recovery.
-            TripState::Assigned => true,
-            TripState::Arrived => false,
-            TripState::InProgress | TripState::Paused => !self.live.has(id),
-            TripState::Completed | TripState::Cancelled => release_request(&trip).is_some(),
-        };
-        self.actors.contains(id) && !self.store.read_local(Key::Trip(id)).is_some_and(has_work)
+        self.report_progress(trip);
+        if self.env.seeded_bugs.has(SeededBug::CancelBypassesActor)
+            && trip.state == TripState::Cancelled
+        {
+            if trip.release_due && self.actors.contains(trip.id) {
+                return;
+            }
+            on_repair = &None; // Only the checks of progress may find this bug.
+        }
+        let needs_actor =
+            || release_request(trip).is_some() || watch::next_check_ms(&self.store, trip).is_some();
+        self.actors.wake(trip.id, on_repair, needs_actor);
     }
 
     /// Returns the age of the oldest trip under way, in milliseconds. 0 if there is none.
@@ -326,6 +259,7 @@ impl Trips {
     /// leader.
     pub(crate) fn remove_where(&self, matches: impl Fn(&TripId) -> bool) {
         self.live.remove_where(|trip| matches(&trip));
+        self.reported.lock().retain(|trip, _| !matches(trip));
         self.checks.remove_where(matches);
     }
 }

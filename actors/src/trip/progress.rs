@@ -1,9 +1,8 @@
 //! Reports the progress of a trip to the [driver's tracker](crate::driver::tracker).
 
-use super::TripActor;
+use super::Trips;
 use crate::driver::tracker::progress_report;
 use crate::retry::{RETRY_DELAY, retry};
-use crate::supervisor::Context;
 use domain::payments::payment::awaits_cash;
 use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::itinerary::Stage;
@@ -15,23 +14,28 @@ use std::sync::Arc;
 /// response.
 const SEND_ATTEMPTS_MAX: usize = 30;
 
-impl TripActor {
+impl Trips {
     /// Sends the progress of a trip to its driver's partition. That has it from the assignment
     /// until the start, and learns of the end by the release, unless the release waits for the
-    /// cash.
-    pub(super) fn report_progress(&self, ctx: &Context<Self>, trip: &Trip) {
-        let has_changed = match trip.progress().stage {
+    /// cash. Each progress is sent once by each leader.
+    pub(super) fn report_progress(&self, trip: &Trip) {
+        let progress = trip.progress();
+        let is_needed = match progress.stage {
             Stage::ToPickup => trip.route.changes > 0,
             Stage::Driving | Stage::Paused => true,
             Stage::Over => trip.spec.sharing != SharingMode::Private && awaits_cash(trip),
         };
-        if !has_changed {
+        let id = trip.id;
+        if !is_needed {
+            self.reported.lock().remove(&id);
+            return;
+        }
+        if self.reported.lock().insert(id, progress) == Some(progress) {
             return;
         }
         let store = Arc::clone(&self.store);
         let peers = Arc::clone(&self.peers);
-        let id = self.id;
-        ctx.spawn(async move {
+        self.env.spawn("progress report", async move {
             let report = || async {
                 let Some(trip) = store.read_local::<Trip>(Key::Trip(id)) else { return Ok(()) };
                 peers.request(progress_report(&trip)).await

@@ -23,14 +23,7 @@ impl Trips {
         let trip = self.env.trip_id(booking.slot());
         let rules = self.rules_for(booking);
         let command = Command::Assign { booking, offer, driver, trip, card, after, rules };
-        let trip: Trip = self.store.propose(None, command).await?;
-        self.dispatcher.watch_pickup(&trip);
-        if trip.after.is_some() {
-            // Its actor makes sure that it does not wait for the earlier trip for ever.
-            self.actors.send(trip.id, Message::Recover);
-        }
-        self.dispatcher.booking_assigned(booking, offer);
-        Ok(trip)
+        self.store.propose(None, command).await
     }
 
     /// Returns the settings that the trip of a booking keeps. This node leads the partition of the

@@ -54,7 +54,6 @@ impl Actor for TrailActor {
     type Key = GroupId;
     type Message = Message;
     const KIND: ActorKind = ActorKind::Trail;
-    const ON_RESTART: Option<Message> = None;
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         match message {

@@ -7,6 +7,7 @@
 
 use super::steps::{last_position, step_command};
 use super::{Message, TripActor};
+use crate::store::Store;
 use crate::supervisor::Context;
 use domain::pricing::meter;
 use domain::rides::trip::{StepInitiator, waiting};
@@ -51,18 +52,38 @@ impl Watch {
     }
 }
 
+/// Returns since when the driver of a trip waits, unless they have forgotten the trip.
+fn waits_since(trip: &Trip, now: WallMs) -> Option<WallMs> {
+    waiting::place(trip).map(|(_, since)| since).filter(|since| now.since(*since) < WAIT_MAX_MS)
+}
+
+/// Returns when a next ride stops waiting for its driver. `None` for other trips.
+fn gives_up_at(store: &Store, trip: &Trip) -> Option<WallMs> {
+    trip.after.filter(|_| trip.state == TripState::Assigned)?;
+    let booking: Booking = store.read_local(Key::Booking(trip.booking))?;
+    let patience_ms = store.env.policy.load().of(&booking).next_patience_ms;
+    Some(trip.spec.pickup_by.plus_ms(patience_ms.into()))
+}
+
+/// Returns the time until a trip's next check, in milliseconds. `None` if it needs no check.
+pub(super) fn next_check_ms(store: &Store, trip: &Trip) -> Option<u64> {
+    let now = store.env.clock.wall();
+    match gives_up_at(store, trip) {
+        Some(at) if at <= now => Some(OVERDUE_INTERVAL_MS),
+        Some(at) => Some(at.since(now).min(CHECK_INTERVAL_MS)),
+        None => {
+            waits_since(trip, now).filter(|_| trip.top_speed_kmh > 0).map(|_| CHECK_INTERVAL_MS)
+        }
+    }
+}
+
 impl TripActor {
     /// Sets the timer for the next check, if the trip needs one.
     pub(super) fn schedule_check(&mut self, ctx: &Context<Self>, trip: &Trip) {
         let now = self.env.clock.wall();
-        let waits = waiting::place(trip).filter(|(_, since)| now.since(*since) < WAIT_MAX_MS);
-        let in_ms = match self.gives_up_at(trip) {
-            Some(at) if at <= now => Some(OVERDUE_INTERVAL_MS),
-            Some(at) => Some(at.since(now).min(CHECK_INTERVAL_MS)),
-            None => waits.filter(|_| trip.top_speed_kmh > 0).map(|_| CHECK_INTERVAL_MS),
-        };
-        if !self.watch.is_needed
-            && waits.is_some_and(|(_, since)| now.since(since) > CHECK_INTERVAL_MS)
+        let waits = waits_since(trip, now);
+        let in_ms = next_check_ms(&self.store, trip);
+        if !self.watch.is_needed && waits.is_some_and(|since| now.since(since) > CHECK_INTERVAL_MS)
         {
             self.watch.away_at = Some(now);
         }
@@ -74,14 +95,6 @@ impl TripActor {
             self.watch.has_timer = true;
             ctx.send_after(Duration::from_millis(in_ms), Message::Check);
         }
-    }
-
-    /// Returns when a next ride stops waiting for its driver. `None` for other trips.
-    fn gives_up_at(&self, trip: &Trip) -> Option<WallMs> {
-        trip.after.filter(|_| trip.state == TripState::Assigned)?;
-        let booking: Booking = self.store.read_local(Key::Booking(trip.booking))?;
-        let patience_ms = self.env.policy.load().of(&booking).next_patience_ms;
-        Some(trip.spec.pickup_by.plus_ms(patience_ms.into()))
     }
 
     /// Notes where the waiting car is. The wait begins again if it is elsewhere, or was not found.
@@ -110,7 +123,7 @@ impl TripActor {
         let peers = Arc::clone(&self.peers);
         let actor = ctx.clone();
         let now = env.clock.wall();
-        let is_overdue = self.gives_up_at(&trip).is_some_and(|at| at <= now);
+        let is_overdue = gives_up_at(&self.store, &trip).is_some_and(|at| at <= now);
         ctx.spawn(async move {
             if waiting::place(&trip).is_some() && trip.top_speed_kmh > 0 {
                 actor.send(Message::CarLocated(now, last_position(&peers, &trip).await));

@@ -64,9 +64,7 @@ use proto::record::people::party::{Party, Tombstone};
 use proto::record::pricing::surge::SurgeTable;
 use proto::record::regions::{CopyCursors, PersonCopy, Stamps};
 use proto::record::rides::trail::TrailPiece;
-use proto::record::{
-    Booking, CityId, Driver, Key, Payment, Queue, Refunds, Rider, Trip, TripState,
-};
+use proto::record::{Booking, CityId, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
 use proto::time::LogTime;
 use proto::{
     BookingId, Code, DriverId, PaymentId, RiderId, Slot, Tenancy, TripId, WallMs, ZoneId, codec,
@@ -410,11 +408,10 @@ impl Machine {
                 let has_pending = booking::pending(booking).next().is_some();
                 booking.state.is_searching() || has_pending
             }),
-            // The leader watches that the driver comes, and then adds live positions to the way.
+            // The leader watches that the driver comes and waits, and then adds live positions to
+            // the way.
             Key::Trip(id) => self.trips.get(&id).is_some_and(|trip| {
-                use TripState::{Assigned, InProgress, Paused};
-                matches!(trip.state, Assigned | InProgress | Paused)
-                    || trip.release_due && !payment::awaits_cash(trip)
+                !trip.state.is_over() || trip.release_due && !payment::awaits_cash(trip)
             }),
             Key::Driver(id) => self.drivers.get(&id).is_some_and(driver::has_open_work),
             Key::Queue(id) => self.queues.contains_key(&id),

@@ -62,6 +62,7 @@ impl Machine {
             Key::Booking(id) => self.bookings.get(&id)?,
             Key::Trip(id) => self.trips.get(&id)?,
             Key::Payment(id) => self.payments.get(&id)?,
+            Key::Refunds(id) => self.refunds.get(&id)?,
             _ => return None,
         };
         record.downcast_ref().cloned()
@@ -72,13 +73,27 @@ impl Machine {
         self.responses.get(party, key)
     }
 
-    fn applied(&mut self, outcome: Vec<u8>, mut effects: Effects) -> Applied {
+    /// Returns true if the actors of an edited record must read it again.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other records have no actors")]
+    fn wakes_actors(&self, key: Key) -> bool {
+        match key {
+            // Their actors also act on the end of their work.
+            Key::Booking(_) | Key::Trip(_) | Key::Driver(_) => true,
+            Key::Rider(_) | Key::Payment(_) | Key::Refunds(_) => self.open.contains(&key),
+            _ => false,
+        }
+    }
+
+    /// `outcome` is `None` on a replica that has not proposed the command.
+    fn applied(&mut self, outcome: Option<Vec<u8>>, mut effects: Effects) -> Applied {
         self.collect_changes(&mut effects.changes);
         let ChangeSet { edited, edited_quietly, .. } = &effects.changes;
         let subjects = effects.events.iter().map(|event| &event.subject);
         let woken: BTreeSet<&Key> = edited.iter().chain(subjects).collect();
+        let wakes = edited.iter().filter(|key| outcome.is_some() && self.wakes_actors(**key));
         Applied {
-            outcome,
+            wakes: wakes.map(|key| key.to_bytes()).collect(),
+            outcome: outcome.unwrap_or_default(),
             topics: woken.into_iter().filter_map(|key| key.topic()).collect(),
             changed: edited.union(edited_quietly).map(|key| key.to_bytes()).collect(),
             events: effects.events.iter().map(codec::encode).collect(),
@@ -114,12 +129,12 @@ impl StateMachine for Machine {
             Ok(proposal) => self.propose(proposal, &mut effects),
             Err(_) => Err(Code::BadRequest),
         };
-        self.applied(if wants_outcome { codec::encode(&outcome) } else { Vec::new() }, effects)
+        self.applied(wants_outcome.then(|| codec::encode(&outcome)), effects)
     }
 
     fn correct(&mut self, correction: Correction) -> Vec<Vec<u8>> {
         self.correct_times(correction);
-        self.applied(Vec::new(), Effects::default()).changed
+        self.applied(None, Effects::default()).changed
     }
 
     fn read(&self, key: &[u8]) -> Option<Vec<u8>> {
@@ -290,6 +305,6 @@ impl StateMachine for Machine {
     fn sweep(&mut self, time: LogTime, level: Level) -> Applied {
         let mut effects = Effects { time, level, ..Effects::default() };
         self.sweep_expired(&mut effects);
-        self.applied(Vec::new(), effects)
+        self.applied(Some(Vec::new()), effects)
     }
 }

@@ -13,7 +13,7 @@ use std::ops::{Index, RangeBounds};
 /// The keys of the records that a command may have changed.
 #[derive(Debug, Default)]
 pub(super) struct ChangeSet {
-    /// These records are stored and indexed again, and their streams wake up.
+    /// These records are stored and indexed again, and their streams and actors wake up.
     pub(super) edited: BTreeSet<Key>,
     /// These records are only stored.
     pub(super) edited_quietly: BTreeSet<Key>,

@@ -274,7 +274,7 @@ impl Dispatch {
             Event::HoldCompleted(offer, response) => {
                 self.on_hold_response(now, offer, response, out)
             }
-            Event::ManualOffer(offer) => self.on_manual_offer(now, offer, out),
+            Event::OfferFound(offer) => self.on_offer_found(now, offer, out),
             Event::OfferEnded(offer, reason) => {
                 let cause = match reason {
                     OfferFailure::Declined => OfferEndCause::Declined,

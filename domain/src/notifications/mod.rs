@@ -32,7 +32,6 @@ pub mod contact;
 use crate::policy::country::Country;
 use crate::rides::{fence, trip};
 use proto::record::Reason;
-use proto::record::command::Command;
 use proto::record::events::event::{Event, EventKind};
 use proto::record::payments::{Collection, Method, PaymentState, Wait};
 use proto::record::people::party::Party;
@@ -360,19 +359,6 @@ pub fn describe_vehicle(vehicle: &Vehicle) -> String {
     let words = [&*vehicle.color, &vehicle.make, &vehicle.model];
     let words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
     if words.is_empty() { vehicle.kind.to_string().to_lowercase() } else { words.join(" ") }
-}
-
-/// Returns false for frequent commands that never lead to notifications. Their events need not be
-/// read.
-pub const fn may_notify(command: &Command) -> bool {
-    !matches!(
-        command,
-        Command::TrailBatch { .. }
-            | Command::Sighted { .. }
-            | Command::MoveQueue { .. }
-            | Command::SetSurge { .. }
-            | Command::Padding { .. }
-    )
 }
 
 /// Returns the events of one command that lead to notifications. Each has its number within the

@@ -2,15 +2,15 @@
 
 use super::Replicated;
 use crate::contract::{
-    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Reach, Refused,
-    Selected, Selector,
+    AppliedCommand, BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage,
+    Reach, Refused, Selected, Selector,
 };
 use crate::replicated::raft::state_machine_store::Stored;
 use crate::store::Pair;
 use proto::machine::RecentChanges;
 use proto::{GroupId, NodeId, WallMs};
 use std::any::Any;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
 /// Events per reply, even if more are requested.
 const EVENTS_RESPONSE_MAX: usize = 1_024;
@@ -141,6 +141,10 @@ impl Ledger for Replicated {
 
     fn applied(&self) -> watch::Receiver<()> {
         self.0.deps.applied.subscribe()
+    }
+
+    fn applied_commands(&self) -> broadcast::Receiver<AppliedCommand> {
+        self.0.deps.applied_commands.subscribe()
     }
 
     fn leadership(&self) -> watch::Receiver<Leadership> {

@@ -33,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, broadcast, watch};
 use tokio::time::timeout;
 
 /// How long a message for a group without a replica here waits while another replica is started or
@@ -42,6 +42,8 @@ const REPLICA_LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 /// If the preferred leader of a new group has not been elected within this time, the other members
 /// campaign too.
 const PREFERRED_LEADER_TIMEOUT_MS: u64 = 2_000;
+/// How many applied commands a subscriber may be behind: several seconds of a busy node.
+const APPLIED_COMMANDS_MAX: usize = 8_192;
 
 /// Proposals in progress. Each is a few kilobytes. At 10,000 per second this is half a second of
 /// work; further proposals are refused at once.
@@ -224,6 +226,7 @@ impl Replicated {
             supported_level: settings.level,
             seeded_bugs: settings.seeded_bugs,
             applied: watch::Sender::new(()),
+            applied_commands: broadcast::Sender::new(APPLIED_COMMANDS_MAX),
         };
         let monitor = TaskMonitor::default();
         let is_blind = settings.seeded_bugs.has(SeededBug::WipedIsKnown);

@@ -58,6 +58,14 @@ pub(crate) struct State {
     feed: ChangeFeed,
 }
 
+/// The result of a command, and what the subscribers of its node need.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Executed {
+    pub(crate) committed: Committed,
+    pub(crate) wakes: Vec<Vec<u8>>,
+    pub(crate) has_events: bool,
+}
+
 /// What a key leads to.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Lookup {
@@ -88,8 +96,9 @@ impl State {
         }
     }
 
-    /// Applies a command. Equal commands at equal indexes give equal states on every replica.
-    pub(crate) fn apply(&mut self, index: u64, stamped: &StampedCommand) -> Committed {
+    /// Applies a command that this node has proposed. Equal commands at equal indexes give equal
+    /// states on every replica.
+    pub(crate) fn apply(&mut self, index: u64, stamped: &StampedCommand) -> Executed {
         self.execute(index, stamped, true)
     }
 
@@ -98,7 +107,7 @@ impl State {
         self.execute(index, stamped, false);
     }
 
-    fn execute(&mut self, index: u64, stamped: &StampedCommand, wants_outcome: bool) -> Committed {
+    fn execute(&mut self, index: u64, stamped: &StampedCommand, wants_outcome: bool) -> Executed {
         // The digest serves as jitter, so that not all groups write back at the same moment.
         let jitter =
             usize::from(self.snapshot.progress.digest.to_le_bytes()[0]) * PENDING_CHANGES_MAX / 512;
@@ -140,6 +149,7 @@ impl State {
             self.feed.restart_at(position);
         }
         self.feed.append(position, applied.topics);
+        let has_events = !applied.events.is_empty();
         for (n, event) in (0u32..).zip(applied.events) {
             // The copy frees the encoder's buffer, which is several times as large as most events.
             events.insert_mut((position, n), (at, event.as_slice().to_vec()));
@@ -167,7 +177,8 @@ impl State {
             self.differs = own.0 == fingerprint.0 && own != fingerprint;
             self.snapshot.progress.swept.fingerprint = self.current().fingerprint();
         }
-        Committed { index: position, at, outcome: applied.outcome }
+        let committed = Committed { index: position, at, outcome: applied.outcome };
+        Executed { committed, wakes: applied.wakes, has_events }
     }
 
     /// Returns the retention class that a record with this key has.
@@ -582,7 +593,7 @@ mod tests {
         let times: Vec<u64> = [500, 400, 400, 90_000, 900, 900]
             .iter()
             .zip(1..)
-            .map(|(at, index)| state.apply(index, &stamped(*at, 1, "k=v")).at.0)
+            .map(|(at, index)| state.apply(index, &stamped(*at, 1, "k=v")).committed.at.0)
             .collect();
         assert_eq!(times, [500, 501, 502, 90_000, 900, 901]);
     }
@@ -599,7 +610,7 @@ mod tests {
                     }
                     _ => stamped(now + n * 50, 1, "a=b"),
                 };
-                assert_eq!(state.apply(n, &entry).at, entry.at);
+                assert_eq!(state.apply(n, &entry).committed.at, entry.at);
             }
             assert_eq!(all_events(&state).len(), 300);
             state.apply(301, &stamped(now + 2 * SOME.ms, 1, "a=b"));

@@ -49,7 +49,7 @@ impl StateMachine for Toy {
             changed: vec![key],
             events,
             archived,
-            topics: Vec::new(),
+            ..Applied::default()
         }
     }
 

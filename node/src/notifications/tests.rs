@@ -67,32 +67,32 @@ fn each_device_with_a_service_gets_the_push_in_its_language() {
     assert!(mails[0].notification.text.len() > TEXT_MAX, "a mail has room");
 }
 
-/// Returns a queue with a service, and its end.
-fn queue() -> (Arc<NotificationQueue>, mpsc::Receiver<LogPosition>) {
+/// Returns the first command that the notifier takes after `count` commands were applied, of which
+/// the ledger keeps the last four. Also returns the metrics.
+fn first_command(count: u64, off: &[&str]) -> (Option<LogPosition>, String) {
     let sms = r#"{ "sms": { "account": "AC1", "auth_token": "t", "from": "1" } }"#;
-    let clock = Arc::new(forwarding::clock::SystemClock::new());
-    let channels = Channels::new(clock);
+    let channels = Channels::new(Arc::new(forwarding::clock::SystemClock::new()));
     channels.prepare(serde_json::from_str(sms).unwrap()).unwrap()();
-    NotificationQueue::new(Arc::new(channels), Arc::default(), Arc::default())
+    let off = ArcSwap::from_pointee(off.iter().map(ToString::to_string).collect());
+    let reachability = Reachability::new(Arc::new(channels), Arc::new(off));
+    let (ledger, mut commands) = broadcast::channel(4);
+    for index in 0..count {
+        let wakes = Arc::default();
+        ledger.send(AppliedCommand { group: GroupId(1), index, wakes, has_events: true }).unwrap();
+    }
+    let metrics = Metrics::default();
+    let first = futures_util::FutureExt::now_or_never(reachability.next(&mut commands, &metrics));
+    (first.flatten(), metrics.text())
 }
 
 #[test]
-fn a_full_queue_drops_commands_and_never_waits() {
-    let (queue, mut waiting) = queue();
-    let count = u64::try_from(QUEUE_MAX).unwrap();
-    for index in 0..count + 7 {
-        queue.committed(GroupId(1), index);
-    }
-    let dropped = r#"hansom_notices_total{channel="none",outcome="dropped"} 7"#;
-    assert!(queue.metrics.text().contains(dropped));
-    assert_eq!(waiting.try_recv(), Ok((GroupId(1), 0)));
-    assert_eq!(waiting.len(), QUEUE_MAX - 1);
+fn a_notifier_that_falls_behind_drops_the_oldest_commands_and_counts_them() {
+    let (first, metrics) = first_command(11, &[]);
+    assert_eq!(first, Some((GroupId(1), 7)));
+    assert!(metrics.contains(r#"hansom_notices_total{channel="none",outcome="dropped"} 7"#));
 }
 
 #[test]
 fn the_switch_stops_notifications() {
-    let (queue, mut waiting) = queue();
-    queue.disabled_features.store(Arc::new(BTreeSet::from([KILL_SWITCH.to_owned()])));
-    queue.committed(GroupId(1), 1);
-    assert!(waiting.try_recv().is_err());
+    assert_eq!(first_command(1, &[KILL_SWITCH]).0, None);
 }

@@ -119,7 +119,7 @@ impl RegionService {
         }
         match fence::decide(ride, action) {
             Verdict::Serve => Ok(()),
-            // Its proposer would repeat it for as long as the trip stays stale.
+            // The driver who has accepted would stay reserved for as long as the trip is stale.
             Verdict::Defer if matches!(command, Command::Reassign { .. }) => {
                 Err(Code::OfferExpired.into())
             }

@@ -11,7 +11,7 @@ use crate::events::{EventServer, Feed, Outbox};
 use crate::host::NodeHost;
 use crate::links::Links;
 use crate::matching::explanations::ExplanationStore;
-use crate::notifications::NotificationQueue;
+use crate::notifications::Reachability;
 use crate::phone_backup::SealKeys;
 use crate::positions::splits::Balancer;
 use crate::pricing::seal::QuoteSeal;
@@ -102,8 +102,8 @@ pub(super) struct NodeParts {
     pub(super) provider: Arc<dyn Provider>,
     /// The keys in the file of `--seal-keys`.
     pub(super) seal_keys: Arc<SealKeys>,
-    /// The commands that may lead to notifications.
-    pub(super) notifications: Arc<NotificationQueue>,
+    /// Says which notifications this node can send.
+    pub(super) notifications: Arc<Reachability>,
     /// Sends events to other systems.
     pub(super) outbox: Arc<Outbox>,
     pub(super) archive_monitor: Arc<ArchiveMonitor>,

@@ -13,7 +13,7 @@ use crate::firm::NodeFirm;
 use crate::links::Links;
 use crate::map::tiles::Tiles;
 use crate::matching::explanations::ExplanationStore;
-use crate::notifications::{NotificationQueue, Notifier, NotifierDeps, Receipts};
+use crate::notifications::{Notifier, NotifierDeps, Reachability, Receipts};
 use crate::positions::pings::Ingest;
 use crate::positions::{edge, splits};
 use crate::pricing::surge::SurgeTables;
@@ -250,10 +250,9 @@ fn assemble(
     });
     let traces = traces.transpose().map_err(StartError::Collector)?;
     let off = Arc::clone(&documents.current().disabled_features);
-    let (notifications, committed) =
-        NotificationQueue::new(Arc::clone(channels), off, Arc::clone(&metrics));
+    let notifications = Reachability::new(Arc::clone(channels), off);
     let notifier = Arc::new(Notifier::new(NotifierDeps {
-        queue: Arc::clone(&notifications),
+        reachability: Arc::clone(&notifications),
         ledger: ledger.clone(),
         router: Arc::clone(&router),
         documents: documents.clone(),
@@ -287,7 +286,8 @@ fn assemble(
         rng: Arc::clone(&rng),
         metrics: Arc::clone(&metrics),
     });
-    tasks.spawn(monitor.must_run("notifications", notifier.run(committed)));
+    let notify = notifier.run(ledger::Ledger::applied_commands(&ledger), config.seeded_bugs);
+    tasks.spawn(monitor.must_run("notifications", notify));
     let eta = crate::matching::eta::estimator(roads.clone(), &clock, documents.current());
     let parts = Arc::new(NodeParts {
         archive_monitor: Arc::new(ArchiveMonitor::new(ledger.clone(), Arc::clone(&clock))),

@@ -1,22 +1,25 @@
 //! Tests of changes that are committed late, most of them after their node has given up on them.
 
+use crate::firm::Firm;
 use crate::support::{Disks, environment, peer_pool, single_node_config, solo_in, start};
 use forwarding::peer::pool::Pool;
 use proto::envelope::{Envelope, Subject, decode_response};
+use proto::record::command::Proposal;
 use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldResponse, Rpc};
 use proto::{BookingId, NodeId, OfferId, Slot, WallMs, codec};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use testkit::{Client, booking_body, until};
+use testkit::{Client, booking_body, merged, until};
 use tokio::time::sleep;
 
 /// How long the disk still hangs after the response. The time limits of a request and of its
 /// command are equal, and that of the command begins a moment later.
 const SHORT_STALL: Duration = Duration::from_millis(300);
-/// How long the disk hangs until the node has given up on an offer. It records an offer four times,
-/// and each time waits for a second. A search may begin two seconds later.
+/// How long the disk hangs until the node has given up on an offer. It waits a second for the
+/// commit, and three more for the log. A search may begin two seconds later.
 const LONG_STALL: Duration = Duration::from_secs(8);
 
 /// Books a ride for a new rider, and returns the id of the booking.
@@ -86,9 +89,8 @@ async fn an_offer_that_is_committed_after_its_search_has_given_up_reaches_the_dr
     node.stop().await;
 }
 
-/// The repeated request succeeded, but nobody sent the offer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operators_offer_that_is_committed_late_is_sent_when_they_repeat_it() {
+async fn an_operators_offer_that_is_committed_late_is_sent_without_a_repeat() {
     let disks = Disks::default();
     let node = solo_in("", environment(&disks, 1)).await;
     // No search goes that far.
@@ -107,8 +109,9 @@ async fn an_operators_offer_that_is_committed_late_is_sent_when_they_repeat_it()
     );
     assert_eq!(late.status, 503);
     disks.set_stalled(false);
-    keyed.post(&path, &body).await.expect(201);
     wait_for_offer(&node, &driver, 40.95).await;
+    let repeated = keyed.post(&path, &body).await.expect(201).json;
+    assert_eq!(repeated["offers"].as_array().map(Vec::len), Some(1), "{repeated}");
     node.stop().await;
 }
 
@@ -137,4 +140,30 @@ async fn a_recorded_offer_reaches_a_driver_who_is_reserved_for_another_booking()
     let offer = samples::offer(OfferId::generate(Slot(1), WallMs(1), 1), first, driver);
     assert_eq!(call(&pool, peer, HoldDriver { offer }).await, HoldResponse::Held);
     node.stop().await;
+}
+
+/// The proposer used to report its command, so a late commit lost its push and its SMS.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_command_whose_proposer_has_given_up_sends_its_sms_once() {
+    const PHONE: &str = "+12025550142";
+    let firm = Firm::open(r#"--set=policy.payment_methods=["CASH"]"#).await;
+    let desk = firm.operator();
+    let driver = desk.free_driver("dee", (40.75, -73.98)).await;
+    let rider = firm.rider("Ada", PHONE).await;
+    let hidden = Arc::new(AtomicU64::new(0));
+    let count = Arc::clone(&hidden);
+    firm.node.inner.ledger().hide_outcomes(Box::new(move |command| {
+        let name = codec::decode::<Proposal>(command).unwrap().command.name();
+        (name == "Assign" && count.fetch_add(1, Relaxed) == 0).then_some(Duration::ZERO)
+    }));
+    let body = merged(booking_body((40.75, -73.98)), json!({ "by_staff": true }));
+    desk.book_with(&rider, &body).await;
+    let trip = desk.accept(&driver).await;
+    desk.step(&driver, &trip, &["arrive"]).await;
+    // The SMS of the arrival comes last, so a second one about the car would be there by now.
+    until("both SMS", async || firm.sent.lock().len() >= 2).await;
+    let sent = firm.sent.lock().clone();
+    assert_eq!((sent.len(), hidden.load(Relaxed)), (2, 2), "{sent:?}");
+    assert_ne!(sent[0], sent[1]);
+    firm.node.stop().await;
 }

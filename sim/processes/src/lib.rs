@@ -12,6 +12,7 @@ mod events;
 pub mod nodes;
 pub mod report;
 mod scheduler_delay;
+mod stall_probe;
 pub mod stats;
 mod svg;
 

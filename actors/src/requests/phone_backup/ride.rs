@@ -2,7 +2,7 @@
 //! back from there.
 
 use super::PhoneBackups;
-use crate::{store, trip};
+use crate::store;
 use domain::phone_backup;
 use domain::seeded_bugs::SeededBug;
 use proto::TripId;
@@ -11,7 +11,6 @@ use proto::record::command::Command;
 use proto::record::phone_backup::RideCopy;
 use proto::record::{Booking, Key, Rider, Trip};
 use proto::rpc::SettleTrip;
-use std::sync::Arc;
 
 /// How often the records of a ride are read before the phone is told to retry. They take
 /// microseconds to read, so a command rarely comes between them.
@@ -58,26 +57,12 @@ impl PhoneBackups {
             Err(refusal) if refusal.code != Code::TripNotFound => return Err(refusal),
             Ok(_) | Err(_) => {}
         }
-        let rider: Option<Rider> = self.store.read_local(Key::Rider(copy.rider.id));
-        let before = rider.and_then(|rider| rider.active);
-        let region = self.env.region;
-        let trip = self.store.propose::<Trip>(None, Command::Restore { copy, region }).await?;
-        if let Some(before) = before.filter(|before| *before != trip.booking) {
-            let dispatcher = Arc::clone(&self.dispatcher);
-            let clean_up = async move { dispatcher.clean_up_cancelled(before).await };
-            self.env.spawn("clean up cancelled booking", clean_up);
-        }
-        self.dispatcher.watch_pickup(&trip);
-        self.trips.actors.send(id, trip::Message::Recover);
-        Ok(trip)
+        self.store.propose(None, Command::Restore { copy, region: self.env.region }).await
     }
 
-    /// Ends a trip that another region has ended, and releases its driver.
+    /// Ends a trip that another region has ended. Its actor then releases the driver.
     pub(crate) async fn settle_trip(&self, request: SettleTrip) -> Result<Trip, Refusal> {
         let SettleTrip { ended, region } = request;
-        let id = ended.trip;
-        let trip = self.store.propose::<Trip>(None, Command::Settle { ended, region }).await?;
-        self.trips.actors.send(id, trip::Message::Recover);
-        Ok(trip)
+        self.store.propose(None, Command::Settle { ended, region }).await
     }
 }

@@ -1,6 +1,6 @@
 //! What a running actor can do with itself (timers, tasks, stopping), and how it runs on ractor.
 
-use super::Mailboxes;
+use super::{Mail, Mailboxes, OnRepair};
 use crate::supervisor::faults::FailPoint;
 use crate::supervisor::{Actor, Failure};
 use futures_util::FutureExt;
@@ -8,6 +8,7 @@ use ractor::{ActorId, ActorProcessingErr, ActorRef, ActorStatus};
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::AbortHandle;
 use tracing::{Instrument, Span, debug_span};
@@ -18,6 +19,7 @@ pub(crate) struct Context<A: Actor> {
     key: A::Key,
     actor: ActorRef<Envelope<A::Message>>,
     mailboxes: Arc<Mailboxes<A>>,
+    mail: Arc<Mail>,
     /// The span of the current message. Tasks inherit it.
     span: Span,
 }
@@ -28,6 +30,7 @@ impl<A: Actor> Clone for Context<A> {
             key: self.key,
             actor: self.actor.clone(),
             mailboxes: Arc::clone(&self.mailboxes),
+            mail: Arc::clone(&self.mail),
             span: self.span.clone(),
         }
     }
@@ -77,14 +80,30 @@ impl<A: Actor> Context<A> {
     }
 
     /// Stops the actor after the messages that are in its mailbox. Later ones start a new actor.
+    ///
+    /// If a wake is among them, the actor goes on, because a stopped actor could not do the work
+    /// that the wake may find. It must then try again.
     pub(crate) fn stop_when_drained(&self) {
         self.stop_when_drained_if(|| true);
     }
 
-    /// Stops likewise if `condition` returns true. It runs under the registry's lock.
+    /// Like [`Self::stop_when_drained`]. If a wake prevents the stop, the actor gets `check` right
+    /// after that wake. A timer would not do, because it can coincide with each periodic resync.
+    pub(crate) fn stop_or_send(&self, check: A::Message) {
+        self.stop_when_drained();
+        self.send(check);
+    }
+
+    /// Stops the actor unless a request or a wake waits for it. So it never works beside its
+    /// successor, as an actor that drains its mailbox may.
+    pub(crate) fn stop_if_idle(&self) {
+        self.stop_when_drained_if(|| self.mail.requests.load(Ordering::Acquire) == 0);
+    }
+
+    /// Like [`Self::stop_when_drained`], if `condition` returns true. It runs under the registry's lock.
     pub(crate) fn stop_when_drained_if(&self, condition: impl FnOnce() -> bool) {
         let mut registry = self.mailboxes.registry.write();
-        if condition() {
+        if !self.mail.is_woken.load(Ordering::Acquire) && condition() {
             registry.remove(self.key, self.actor.get_id());
             drop(registry);
             let _already_stopped = self.actor.drain();
@@ -93,7 +112,11 @@ impl<A: Actor> Context<A> {
 }
 
 pub(super) enum Envelope<M> {
+    /// From the actor's own timers and tasks.
     Message(M),
+    /// From anyone else.
+    Request(M),
+    Wake(OnRepair),
     TaskPanicked(Box<dyn Any + Send>),
 }
 
@@ -101,11 +124,12 @@ pub(super) enum Envelope<M> {
 pub(super) struct Adapter<A: Actor> {
     pub(super) key: A::Key,
     pub(super) mailboxes: Arc<Mailboxes<A>>,
+    pub(super) mail: Arc<Mail>,
 }
 
 impl<A: Actor> Adapter<A> {
     /// The fields are only evaluated if debug logs are on.
-    fn span(&self, actor: &A, message: &A::Message) -> Span {
+    fn span(&self, actor: &A, message: Option<&A::Message>) -> Span {
         let booking = || actor.booking(message).map(tracing::field::display);
         debug_span!("actor", kind = %A::KIND, key = %self.key, booking = booking())
     }
@@ -139,7 +163,8 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
         actor: Box<A>,
     ) -> Result<Self::State, ActorProcessingErr> {
         let mailboxes = Arc::clone(&self.mailboxes);
-        let ctx = Context { key: self.key, actor: myself, mailboxes, span: Span::none() };
+        let mail = Arc::clone(&self.mail);
+        let ctx = Context { key: self.key, actor: myself, mailboxes, mail, span: Span::none() };
         actor.started(&ctx);
         Ok((actor, ctx))
     }
@@ -152,14 +177,28 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
     ) -> Result<(), ActorProcessingErr> {
         let (actor, ctx) = state;
         let is_reported = matches!(envelope, Envelope::TaskPanicked(_));
+        if matches!(envelope, Envelope::Request(_)) {
+            self.mail.requests.fetch_sub(1, Ordering::AcqRel);
+        }
         let handling = async {
-            let message = match envelope {
-                Envelope::Message(message) => message,
+            match envelope {
                 Envelope::TaskPanicked(panic) => resume_unwind(panic),
-            };
-            self.mailboxes.fail_points.check(FailPoint::BeforeMessage);
-            ctx.span = self.span(actor, &message);
-            actor.handle(ctx, message).instrument(ctx.span.clone()).await;
+                Envelope::Message(message) | Envelope::Request(message) => {
+                    self.mailboxes.fail_points.check(FailPoint::BeforeMessage);
+                    ctx.span = self.span(actor, Some(&message));
+                    actor.handle(ctx, message).instrument(ctx.span.clone()).await;
+                }
+                Envelope::Wake(on_repair) => {
+                    self.mailboxes.fail_points.check(FailPoint::BeforeMessage);
+                    // Cleared first, so a command that is applied during the read wakes it again.
+                    self.mail.is_woken.swap(false, Ordering::AcqRel);
+                    ctx.span = self.span(actor, None);
+                    let found_work = actor.reconcile(ctx).instrument(ctx.span.clone()).await;
+                    if let Some(report) = on_repair.filter(|_| found_work) {
+                        report();
+                    }
+                }
+            }
         };
         // Without the box, each of thousands of idle actors would hold the memory for its largest
         // handler.

@@ -163,8 +163,9 @@ pub enum Event {
     HoldCompleted(OfferId, Option<HoldResponse>),
     /// The driver's actor reports the end of an offer.
     OfferEnded(OfferId, OfferFailure),
-    /// An operator offers the booking to a driver of their choice. The offer is recorded.
-    ManualOffer(Offer),
+    /// The booking's record has a pending offer that was not sent yet: that of an operator, or one
+    /// whose `OfferRecorded` is late. The search goes on.
+    OfferFound(Offer),
     /// A car became free nearby.
     DriverFreed(Prospect),
     /// Cells have new owners, whose boards lack the booking's post.

@@ -65,6 +65,10 @@ impl InFlight {
         self.starting.insert(candidate.driver);
     }
 
+    pub(super) fn is_recording(&self, driver: DriverId) -> bool {
+        self.starting.contains(&driver)
+    }
+
     /// Removes the record of an offer after its response. Returns false if none was under way.
     pub(super) fn complete_recording(&mut self, driver: DriverId) -> bool {
         self.starting.remove(&driver)

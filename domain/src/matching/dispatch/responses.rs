@@ -255,8 +255,12 @@ impl Dispatch {
         out.push(Effect::Hold(Box::new(offer)));
     }
 
-    /// Sends the offer of an operator to its driver. The search goes on.
-    pub(super) fn on_manual_offer(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
+    /// Sends an offer that the booking's record has. If this dispatch is recording an offer to the
+    /// same driver, the record settles that request, whose response is then ignored.
+    pub(super) fn on_offer_found(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
+        if self.in_flight.is_recording(offer.driver) {
+            return self.on_record_response(now, offer.driver, Some(offer), out);
+        }
         self.on_offer_recorded(now, &offer);
         out.push(Effect::Hold(Box::new(offer)));
     }

@@ -75,6 +75,9 @@ pub enum Event {
     ClaimCompleted(DriverId, Option<ClaimResponse>),
     /// The offer to a driver was recorded. `None` if it was refused.
     OfferRecorded(DriverId, Option<Offer>),
+    /// The booking's record has a pending offer that was not sent yet, because its `OfferRecorded`
+    /// is late.
+    OfferFound(Offer),
     /// The driver's response to a hold. `None` after a timeout.
     HoldCompleted(OfferId, Option<HoldResponse>),
     /// The driver's actor reports the end of an offer.
@@ -220,6 +223,7 @@ impl ReassignSearch {
                 }
                 self.finish(out);
             }
+            (_, Event::OfferFound(offer)) => self.send_offer(now, offer, out),
             (Phase::Idle(until), Event::Tick) if now >= until => {
                 self.phase = Phase::Locating;
                 out.push(Effect::Locate);

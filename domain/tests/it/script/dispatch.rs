@@ -124,9 +124,7 @@ impl Stage {
                 Event::OfferRecorded(driver(to), Some(offer(id, "b1", to, 1)))
             }
             // An operator has chosen this driver.
-            ["chosen", id, to] => {
-                Event::ManualOffer(Offer { rank: None, ..offer(id, "b1", to, 1) })
-            }
+            ["chosen", id, to] => Event::OfferFound(Offer { rank: None, ..offer(id, "b1", to, 1) }),
             ["held", id, "held"] => Event::HoldCompleted(offer_id(id), Some(HoldResponse::Held)),
             ["held", id, "busy"] => Event::HoldCompleted(offer_id(id), Some(HoldResponse::Busy)),
             ["held", id, "nothing"] => Event::HoldCompleted(offer_id(id), None),

@@ -1,12 +1,14 @@
 //! Implements the Raft library's state machine trait for [`StateMachineStore`]: applies entries,
 //! and builds and installs snapshots.
 
+use crate::contract::AppliedCommand;
 use crate::replicated::raft::log::failed;
 use crate::replicated::raft::state_machine_store::StateMachineStore;
 use crate::replicated::raft::types::{
     Entry, EntryResult, LogId, Members, Snapshot, SnapshotMeta, Types,
 };
 use crate::replicated::settings::TooOld;
+use crate::replicated::state::Executed;
 use crate::replicated::state::snapshot::StateSnapshot;
 use futures_util::{Stream, StreamExt};
 use openraft::entry::RaftEntry;
@@ -16,8 +18,8 @@ use std::io;
 
 impl StateMachineStore {
     /// Applies an entry. Refuses it if its feature level is newer than this build. The result is
-    /// empty unless a proposer waits for it.
-    pub(super) fn apply(&self, entry: &Entry, is_awaited: bool) -> Result<EntryResult, TooOld> {
+    /// empty unless this node has proposed the entry since it started.
+    pub(super) fn apply(&self, entry: &Entry, is_own: bool) -> Result<EntryResult, TooOld> {
         if let EntryPayload::Normal(stamped) = &entry.payload {
             self.check_level(stamped.level)?;
         }
@@ -33,8 +35,14 @@ impl StateMachineStore {
         );
         Ok(match &entry.payload {
             EntryPayload::Blank => EntryResult(None),
-            EntryPayload::Normal(stamped) if is_awaited => {
-                EntryResult(Some(held.state.apply(id.index, stamped)))
+            EntryPayload::Normal(stamped) if is_own => {
+                let Executed { committed, wakes, has_events } = held.state.apply(id.index, stamped);
+                let (group, index) = (self.group, committed.index);
+                // Sent under the lock, so that whoever reads the new state finds the command in
+                // their queue. The subscribers run in tasks of their own.
+                let command = AppliedCommand { group, index, wakes: wakes.into(), has_events };
+                let _no_subscriber = self.deps.applied_commands.send(command);
+                EntryResult(Some(committed))
             }
             EntryPayload::Normal(stamped) => {
                 held.state.replay(id.index, stamped);

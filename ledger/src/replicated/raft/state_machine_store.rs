@@ -1,7 +1,7 @@
 //! A replica's state behind its lock. The log is applied to it, reads use it, and it writes its
 //! snapshots to disk. `apply` implements the Raft library's trait for it.
 
-use crate::contract::{Cursor, LiveRecords, LoggedPage, Selected, Selector};
+use crate::contract::{AppliedCommand, Cursor, LiveRecords, LoggedPage, Selected, Selector};
 use crate::replicated::images::Images;
 use crate::replicated::raft::format;
 use crate::replicated::raft::log::{CommitBarrier, GroupLog};
@@ -22,7 +22,7 @@ use proto::{GroupId, WallMs};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
 /// Entries that a starting replica reads and applies at once: about a megabyte.
 const REPLAY_BATCH_ENTRIES: u64 = 4_096;
@@ -54,6 +54,7 @@ pub(crate) struct StoreDeps {
     pub(crate) seeded_bugs: SeededBugs,
     /// Changes when any replica of this node has applied entries.
     pub(crate) applied: watch::Sender<()>,
+    pub(crate) applied_commands: broadcast::Sender<AppliedCommand>,
 }
 
 pub(in crate::replicated) struct AppliedState {
@@ -71,7 +72,7 @@ pub(in crate::replicated) struct AppliedState {
 /// The state of one replica. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct StateMachineStore {
-    group: GroupId,
+    pub(super) group: GroupId,
     inner: Arc<Mutex<AppliedState>>,
     /// Held while a snapshot or segments are written, because a snapshot of another replica may
     /// arrive meanwhile. True once nothing more may be written.
@@ -81,7 +82,7 @@ pub(crate) struct StateMachineStore {
     pub(super) commit_barrier: CommitBarrier,
     /// The records that were read in pages and in copies, which the state machine does not see.
     visits: Arc<AtomicU64>,
-    deps: StoreDeps,
+    pub(super) deps: StoreDeps,
 }
 
 impl StateMachineStore {

@@ -19,6 +19,7 @@ pub mod read_probe;
 pub mod regions;
 pub mod rush;
 pub mod wallets;
+pub mod way_back;
 pub mod write_probe;
 
 use crate::clients::incidents::Emergencies;
@@ -27,12 +28,13 @@ use crate::clients::old_records::OldRecords;
 use crate::clients::people::{drive, ride, ride_from_outskirts};
 use crate::clients::phone::{ClientContext, Party, Phone, Refused, RetryMode, get_once};
 use crate::clients::regions::Regions;
-use crate::invariants::Violation;
+use crate::clients::way_back::WayBack;
 use crate::invariants::converged::{self, PendingWork};
 use crate::invariants::located::{self, Probe};
 use crate::invariants::recovered::RiderArrival;
 use crate::invariants::served::WriteAvailability;
 use crate::invariants::takeover::Takeovers;
+use crate::invariants::{self, Violation};
 use crate::plan::fault::Fault;
 use crate::plan::feature::Feature;
 use crate::plan::schedule::Schedule;
@@ -263,7 +265,9 @@ impl City {
         self.people.move_on(&NodeAddresses::new(
             self.cluster.surviving_machines().into_iter().map(http).collect(),
         ));
-        self.lines.traffic().have_moved = true;
+        let mut traffic = self.lines.traffic();
+        traffic.have_moved = true;
+        traffic.way_back = WayBack::after(&self.history.read());
     }
 
     /// When everything that clients wait for must have ended.
@@ -394,11 +398,18 @@ impl City {
         *self.at_end.borrow_mut() = at_end;
         if let Some(payments) = self.people.settle_payments(&self.drivers()).await {
             self.waiting_bills.set(WaitingBillStats::of(&self.history.read(), &payments));
-            let found = check_payments(&self.history.read(), &payments);
+            let found = if self.lines.traffic().have_moved {
+                let gone_back = self.lines.traffic().way_back.trips();
+                invariants::regions::check_payments(&self.history.read(), &payments, &gone_back)
+            } else {
+                check_payments(&self.history.read(), &payments)
+            };
             self.report_violations(
                 found.iter().map(|one| Violation::new(one.invariant(), one.to_string())),
             );
-            self.report_violations(wallets::audit(&self, &payments).await);
+            if self.plan.pays_in_one_region() {
+                self.report_violations(wallets::audit(&self, &payments).await);
+            }
         }
         self.report_violations(events::check(&self).await);
         if let Some(notes) = notes {
@@ -444,7 +455,7 @@ impl City {
             tasks.extend(old_records::all(self));
         }
         // A backup of the second region would lack what clients have seen in the first.
-        if has(Feature::Payments) || has(Feature::Archive) && !has(Feature::TwoRegions) {
+        if (has(Feature::Payments) || has(Feature::Archive)) && !has(Feature::TwoRegions) {
             tasks.push(spawn_local(backups::run(city())));
         }
         tasks.extend(has(Feature::TwoRegions).then(|| spawn_local(regions::take_over(city()))));

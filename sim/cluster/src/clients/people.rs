@@ -17,7 +17,7 @@ use crate::world::libc_overrides;
 use crate::world::nodes::Cluster;
 use proto::record::payments::Method;
 use proto::{DriverId, Point, RiderId};
-use serde_json::json;
+use serde_json::{Value, json};
 use sim_harness::checker::liveness::RECOVERY_MS;
 use sim_harness::city::Request;
 use sim_harness::city::clock::CityMs;
@@ -43,6 +43,10 @@ const FAST_MPS: f64 = 600.0;
 const UNSCALED_CAR_SPEEDUP: f64 = 4.0;
 /// The mean pause between two polls of a rider, in milliseconds.
 const POLL_MS: u64 = 400;
+
+/// How long a driver's phone may need to find the next region. The lost one may return after 3 s,
+/// so some phones race with it.
+const MOVES_WITHIN_MS: u64 = 7_000;
 
 /// How far north of [`CITY_CENTRE`] the outskirts begin and end, in degrees: 1.9 to 2.2 km. By the
 /// default policy's estimate, that is 5 to 10 minutes from every place in town.
@@ -113,6 +117,7 @@ fn habits(plan: &Schedule, workload: Workload) -> Habits {
             silences: plan.has(Feature::SilentPhones).then_some(silences),
             desk_bookings: if plan.has(Feature::DeskBookings) { 0.5 } else { 0.0 },
             cancels_at_end: plan.has(Feature::Unscaled),
+            moves_within_ms: MOVES_WITHIN_MS,
             ..quiet
         },
     }
@@ -150,7 +155,7 @@ pub(super) async fn accept_payments(city: &City) {
     let set = payment_settings(&city.plan);
     let change = json!({ "version": policy["version"], "set": set });
     expect_success("accepting cards", phone.send("PATCH", "/v1/policy", change).await);
-    for node in city.cluster.running() {
+    for node in [city.cluster.running(), city.cluster.next_region()].concat() {
         poll_until("a node accepts cards", async || {
             let (_, view) = get_once(node, "/v1/policy").await.ok()?;
             (view["policy"]["payment_methods"] == set["payment_methods"]).then_some(())
@@ -228,14 +233,31 @@ pub(super) async fn hail(city: Rc<City>) {
     }
 }
 
+/// Registers a rider and saves their card. If there is a next region, waits until it has both.
+async fn register_rider(city: &City, name: &str, body: Value, rng: &mut SeededRng) -> RiderId {
+    let uncopied = &city.regions.uncopied_people;
+    uncopied.update(|people| people + 1);
+    let me = id(&city.register(&mut city.phone(name), "/v1/riders", body).await, "rider_id");
+    city.people.save_card(me, rng).await.expect("a card is saved");
+    if let Some(node) = city.cluster.next_region().first()
+        && city.plan.has(Feature::Payments)
+    {
+        poll_until("the next region has the card", async || {
+            let (_, rider) = get_once(*node, &format!("/v1/riders/{me}")).await.ok()?;
+            rider["card"].is_object().then_some(())
+        })
+        .await;
+    }
+    uncopied.update(|people| people - 1);
+    me
+}
+
 /// Runs a rider who books once from the outskirts, when the cluster has recovered from all faults.
 /// All cars are free and far away then, which is the test of [`sim_harness::checker::liveness`].
 pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
     let body = json!({ "name": name, "external_id": name });
-    let me: RiderId =
-        id(&city.register(&mut city.phone(name), "/v1/riders", body).await, "rider_id");
     let mut rng = SeededRng::of(city.seed, name);
-    city.people.save_card(me, &mut rng).await.expect("a card is saved");
+    let me = register_rider(city, name, body, &mut rng).await;
     let recovered = city.plan.heal + Duration::from_millis(RECOVERY_MS);
     // The checker counts a car as free only once it has been idle for a while.
     let idle = Duration::from_millis(city.plan.policy().limits().idle_ms);
@@ -249,13 +271,11 @@ pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
 /// Runs a rider until the city closes. In a quiet city, until their last booking ends.
 pub(super) async fn ride(city: Rc<City>, n: usize) {
     let name = format!("rider {n}");
-    let has_wallet = city.plan.has(Feature::Payments);
-    let account = has_wallet && n % 4 == 3;
+    let has_wallet = city.plan.pays_in_one_region();
+    let account = city.plan.has(Feature::Payments) && n % 4 == 3;
     let body = json!({ "name": name, "external_id": name, "account": account });
-    let me: RiderId =
-        id(&city.register(&mut city.phone(&name), "/v1/riders", body).await, "rider_id");
     let mut rng = SeededRng::of(city.seed, &name);
-    city.people.save_card(me, &mut rng).await.expect("a card is saved");
+    let me = register_rider(&city, &name, body, &mut rng).await;
     if account {
         city.people.use_method(me, Method::Account.name());
     }

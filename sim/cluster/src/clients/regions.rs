@@ -9,7 +9,6 @@ use crate::random::SeededRng;
 use crate::world::hosts::http;
 use proto::RegionId;
 use serde_json::json;
-use sim_harness::checker::lost_region::LostRegion;
 use sim_harness::history::AtEnd;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -19,7 +18,6 @@ use tokio::time::sleep;
 const INVARIANT: &str = "no stale search goes on";
 /// How soon the operator notices the failure.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const RESTORE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// No run is as long as the operator's patience.
 const PATIENCE: Duration = Duration::from_mins(10);
 
@@ -29,9 +27,6 @@ pub struct Regions {
     /// Number of people who are registering, and whom the next region may not have yet.
     pub uncopied_people: Cell<usize>,
     pub is_lost: Cell<bool>,
-    /// True once the phones have brought their trips to the next region. If the first one returned
-    /// earlier, it would rightly keep those trips, and simulated phones cannot go back to it.
-    pub may_return: Cell<bool>,
     /// Its machines, once they have returned.
     pub returned: RefCell<Vec<usize>>,
 }
@@ -72,7 +67,7 @@ pub fn check_ready_for_loss(city: &City) -> Result<(), String> {
     Ok(())
 }
 
-/// Takes the city in the second region as soon as the first one is lost, and waits for its trips.
+/// Takes the city in the second region as soon as the first one is lost.
 pub async fn take_over(city: Rc<City>) {
     while !city.regions.is_lost.get() {
         if city.is_closed() {
@@ -82,16 +77,6 @@ pub async fn take_over(city: Rc<City>) {
     }
     let mut operator = operator(city.cluster.first_of(1));
     expect_success("taking the city", operator.post("/v1/regions/cities/1/take", json!({})).await);
-    let on_phones = LostRegion::of(&city.history.read(), &AtEnd::default()).stored;
-    for trip in on_phones {
-        while operator.get(&format!("/v1/trips/{trip}")).await.is_err() {
-            if city.is_closed() {
-                return;
-            }
-            sleep(RESTORE_POLL_INTERVAL).await;
-        }
-    }
-    city.regions.may_return.set(true);
 }
 
 /// Checks that a region which has returned neither continues its old searches nor has sent them on.

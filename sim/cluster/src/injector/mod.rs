@@ -15,7 +15,7 @@ use crate::invariants::progress::{Progress, Watched};
 use crate::plan::fault::{CutShape, Fault, Kind, NodeSelector};
 use crate::plan::feature::Feature;
 use crate::plan::schedule::{PARTITIONS, Schedule, ScheduledFault};
-use crate::world::hosts::{name, names};
+use crate::world::hosts::{http, name, names};
 use crate::world::links::{self, LATENCY, Links};
 use crate::world::nodes::Cluster;
 use proto::{DriverId, GroupId};
@@ -33,7 +33,7 @@ const INVARIANTS_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval at which a flapping link changes.
 const FLAP_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long after its clients have left a lost region returns at the earliest.
+/// How long after its clients have left a lost region returns.
 const RETURN_DELAY: Duration = Duration::from_secs(3);
 
 /// A fault that has begun and not ended.
@@ -154,10 +154,10 @@ impl FaultInjector {
             let active = self.active.swap_remove(at);
             self.end(targets, active);
         }
-        let may_return = city.regions.may_return.get();
-        if let Some((_, machines)) = self.returning.take_if(|(at, _)| may_return && *at <= now) {
+        if let Some((_, machines)) = self.returning.take_if(|(at, _)| *at <= now) {
             tracing::info!(target: "sim_cluster::fault", "the lost region returns");
             machines.iter().for_each(|index| cluster.restart(targets.sim, *index));
+            city.lines.traffic().way_back.nodes = machines.iter().copied().map(http).collect();
             city.regions.returned.replace(machines);
         }
         let is_poll_due = now >= self.last_poll + POLL_INTERVAL;

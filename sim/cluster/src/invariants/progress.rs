@@ -18,6 +18,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub const INVARIANT: &str = "unfinished work goes on";
+/// The periodic resync of the actors would hide a lost wake after 5 s, which is within the limit.
+/// So this invariant says that the resync starts nothing but work for deadlines.
+pub const WAKES: &str = "the log wakes the actors";
 /// How long work may take, besides the time in which a driver may answer an offer.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 

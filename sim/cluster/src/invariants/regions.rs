@@ -4,9 +4,12 @@
 //! must be left out.
 
 use proto::{BookingId, RegionId, TripId};
-use sim_harness::checker::lost_region::LostRegion;
+use sim_harness::checker::lost_region::{LostRegion, split_at_move};
+use sim_harness::checker::payments::{self, PaymentInvariant};
+use sim_harness::checker::phones::PhoneInvariant;
 use sim_harness::checker::{self, Evidence, Violation};
-use sim_harness::history::{AtEnd, Observation, Operation, PhoneObservation, Step};
+use sim_harness::history::{AtEnd, Observation, Operation, Read, Step};
+use sim_harness::payments::records::PaymentsAtEnd;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Compares a run in which clients moved to another region with the records there. Returns the
@@ -14,12 +17,57 @@ use std::collections::{BTreeMap, BTreeSet};
 pub fn check(observations: &[Observation], at_end: &AtEnd) -> (Vec<Violation>, usize) {
     let mut lost = LostRegion::of(observations, at_end);
     let certain = must_go_on(observations);
+    let is_there = |trip: &TripId| at_end.trips.get(trip).and_then(Read::is).is_some();
+    let all_are_lost = !lost.under_way.iter().any(is_there);
     lost.stored.retain(|trip| certain.contains(trip));
     lost.restored.retain(|trip| certain.contains(trip));
     let mut found = checker::check(&lost.kept, at_end);
     found.retain(|one| !may_overlap(one));
     found.extend(lost.check());
+    // A single trip may lack its copy, but if all do, the backup on the phones does not work.
+    if all_are_lost && let Some(trip) = lost.under_way.intersection(&certain).next() {
+        let what = format!("trip {trip} was under way, and no trip went on in the next region");
+        found.push(PhoneInvariant::Restored.violation(what));
+    }
     (found, lost.restored.len())
+}
+
+/// Checks the payments of a run in which clients moved to another region. `gone_back` are the trips
+/// that the first region served after its return.
+///
+/// The next region obeys all invariants of payments. The first one keeps its own books, which no
+/// client reads. But it may charge only once, and only for a ride that ended there: a region that
+/// returns must not charge a fee for a trip that has gone on elsewhere.
+pub fn check_payments(
+    observations: &[Observation],
+    at_end: &PaymentsAtEnd,
+    gone_back: &BTreeSet<TripId>,
+) -> Vec<Violation> {
+    let (before, after) = split_at_move(observations);
+    let mut may_be_billed = gone_back.clone();
+    for Observation { operation, .. } in before {
+        if let Operation::StepRequested { trip, step: Step::End, .. } = operation {
+            may_be_billed.insert(*trip);
+        }
+    }
+    let is_foreign = |one: &&Observation| {
+        let Operation::Payment(what) = &one.operation else { return false };
+        what.payment().is_some_and(|id| at_end.is_foreign(id))
+    };
+    let own: Vec<_> = after.iter().filter(|one| !is_foreign(one)).cloned().collect();
+    let mut found = payments::check_payments(&own, at_end);
+    let mut charged = BTreeSet::new();
+    for (payment, line) in at_end.foreign_charges.iter().filter_map(|it| Some((it.payment?, it))) {
+        if !charged.insert(payment) {
+            let what = format!("{payment} was charged again by {}", line.intent);
+            found.push(Violation::Payment { rule: PaymentInvariant::Once, what });
+        }
+        if !may_be_billed.contains(&payment.trip()) {
+            let what = format!("the lost region charged {payment}, whose trip did not end there");
+            found.push(Violation::Payment { rule: PaymentInvariant::Owed, what });
+        }
+    }
+    found
 }
 
 /// Whether a driver has a trip whose rider is not aboard yet. Such a trip cannot end while no
@@ -39,12 +87,9 @@ pub fn has_trip_before_pickup(observations: &[Observation]) -> bool {
 /// Others may be over: because their driver had sent a request to end them, or a client one to
 /// cancel them later. Or their rider did not know the booking, and has booked again.
 fn must_go_on(observations: &[Observation]) -> BTreeSet<TripId> {
-    let moved = |one: &Observation| {
-        matches!(one.operation, Operation::Phone(PhoneObservation::Moved { .. }))
-    };
     let mut known: BTreeSet<BookingId> = BTreeSet::new();
     let mut trips: BTreeMap<TripId, BookingId> = BTreeMap::new();
-    for Observation { operation, .. } in observations.iter().take_while(|one| !moved(one)) {
+    for Observation { operation, .. } in split_at_move(observations).0 {
         if let Operation::BookingAcked { booking, .. } = operation {
             known.insert(*booking);
         }
@@ -77,7 +122,10 @@ fn may_overlap(found: &Violation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::{DriverId, OfferId, RiderId, Slot, WallMs};
+    use proto::{DriverId, OfferId, PaymentId, RiderId, Slot, WallMs};
+    use sim_harness::history::PhoneObservation;
+    use sim_harness::money::Money;
+    use sim_harness::payments::records::ChargeLine;
 
     fn booking(n: u64) -> BookingId {
         BookingId::generate(Slot(1), WallMs(1), n)
@@ -113,6 +161,47 @@ mod tests {
         let seen: Vec<Observation> =
             history.into_iter().map(|operation| Observation { at_ms: 0, operation }).collect();
         assert_eq!(must_go_on(&seen), BTreeSet::from([trip(1)]));
+    }
+
+    #[test]
+    fn a_region_whose_trips_are_all_lost_violates_the_invariant_although_no_phone_had_a_copy() {
+        let (driver, rider) = (DriverId::from_raw(1), RiderId::from_raw(1));
+        let offer = OfferId::generate(Slot(1), WallMs(1), 1);
+        let seen = [
+            Operation::BookingAcked { booking: booking(1), rider, sent_ms: 0 },
+            Operation::AcceptAcked { offer, booking: booking(1), trip: trip(1), driver },
+            Operation::Phone(PhoneObservation::Moved { region: 2 }),
+        ];
+        let seen = seen.map(|operation| Observation { at_ms: 0, operation });
+        let (found, _) = check(&seen, &AtEnd::default());
+        assert_eq!(Vec::from_iter(found.iter().map(Violation::invariant)), ["not restored"]);
+    }
+
+    #[test]
+    fn the_lost_region_charges_once_and_only_for_trips_that_ended_there() {
+        let driver = DriverId::from_raw(1);
+        let end = |n| Operation::StepRequested { trip: trip(n), driver, step: Step::End };
+        let seen = [end(1), Operation::Phone(PhoneObservation::Moved { region: 2 }), end(3)];
+        let seen = seen.map(|operation| Observation { at_ms: 0, operation });
+        let verdict = |charged: &[u64]| {
+            let charge = |n: &u64| ChargeLine {
+                payment: Some(PaymentId::of(trip(*n))),
+                intent: String::new(),
+                money: Money { minor: 1, currency: "EUR".into() },
+                at_ms: 0,
+                was_declined: false,
+                was_disturbed: false,
+            };
+            let at_end = PaymentsAtEnd {
+                foreign_charges: charged.iter().map(charge).collect(),
+                accounts: Some(api::Accounts { partitions: Vec::new(), partial: false }),
+                ..PaymentsAtEnd::default()
+            };
+            let found = check_payments(&seen, &at_end, &[trip(2)].into());
+            Vec::from_iter(found.iter().map(Violation::invariant))
+        };
+        assert_eq!(verdict(&[1, 2]), Vec::<&str>::new());
+        assert_eq!(verdict(&[1, 1, 3]), ["charged once", "charged what is owed"]);
     }
 
     #[test]

@@ -69,7 +69,6 @@ pub const EXCLUSIONS: &[Exclusion] = &[
     Exclusion {
         feature: Feature::TwoRegions,
         features: &[
-            Feature::Payments,
             Feature::SharedRides,
             Feature::Office,
             Feature::Emergencies,
@@ -77,14 +76,13 @@ pub const EXCLUSIONS: &[Exclusion] = &[
             Feature::Hails,
             Feature::ActorPanics,
             Feature::SilentPhones,
-            Feature::DeskBookings,
             Feature::SmallGains,
             Feature::CalmStretch,
             Feature::LongFault,
             Feature::Unscaled,
         ],
         faults: &[],
-        reason: "the checks of a lost region know only plain rides",
+        reason: "the checks of a lost region know only private rides in one city",
     },
     Exclusion {
         feature: Feature::TwoRegions,
@@ -125,8 +123,8 @@ impl Feature {
     #[expect(clippy::wildcard_enum_match_arm, reason = "a feature is common by default")]
     const fn one_in(self) -> usize {
         match self {
-            Self::SlowCars | Self::CalmStretch | Self::LongFault => 4,
-            Self::Unscaled | Self::TwoRegions => 8,
+            Self::SlowCars | Self::CalmStretch | Self::LongFault | Self::Unscaled => 4,
+            Self::TwoRegions => 8,
             _ => 2,
         }
     }

@@ -215,6 +215,12 @@ impl Schedule {
         self.features.contains(&feature)
     }
 
+    /// Whether riders pay, and all money stays in the books of one region. Only then do they have
+    /// wallets, and a consumer gets all events.
+    pub fn pays_in_one_region(&self) -> bool {
+        self.has(Feature::Payments) && !self.has(Feature::TwoRegions)
+    }
+
     pub fn regions(&self) -> usize {
         1 + usize::from(self.has(Feature::TwoRegions))
     }
@@ -453,7 +459,7 @@ mod tests {
         for plan in (1..=64).map(|seed| plan(seed, "--with two-regions")) {
             assert!(plan.faults.is_sorted_by_key(|due| due.at), "{plan}");
             assert!(kinds(&plan).contains(&Kind::RegionLoss), "{plan}");
-            assert!(!plan.sets_clocks() && !plan.has(Feature::Payments), "{plan}");
+            assert!(!plan.sets_clocks() && !plan.has(Feature::Hails), "{plan}");
         }
     }
 

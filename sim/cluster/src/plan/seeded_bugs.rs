@@ -119,8 +119,11 @@ pub const ALL: &[SeededBug] = &[
     ),
     bug("evict-before-upload", "nodes evict segments that the database does not have yet", ARCHIVE),
     bug("outage-is-absence", "a failed read of the database counts as no records", ARCHIVE),
+    bug("lost-wake", "some applied commands wake no actor", ORDINARY),
+    bug("cancel-bypasses-actor", "a running trip actor misses a cancellation", ORDINARY),
 ];
 
+const ORDINARY: &str = "";
 const PLAIN: &str = "--plain --nodes 3";
 /// Nodes run long enough to purge their logs, and then all lose their memory.
 const RARE_POWER_LOSS: &str =

@@ -7,7 +7,7 @@ use crate::clients::phone::RetryMode;
 use crate::clients::{City, Evidence, Workload, actor_load};
 use crate::injector::{FaultInjector, InjectionReport};
 use crate::invariants::covered::{self, ClientStats, FaultRecord};
-use crate::invariants::progress::Watched;
+use crate::invariants::progress::{self, Watched};
 use crate::invariants::recovered::Recovery;
 use crate::invariants::takeover::Takeover;
 use crate::invariants::{Violation, no_panic, regions};
@@ -134,7 +134,7 @@ impl Job {
             flags,
             provider: plan.has(Feature::Payments).then(|| Arc::new(SimulatedProvider::new(seed))),
             centre: plan.has(Feature::Emergencies).then(|| Arc::new(SimulatedCentre::new(seed))),
-            sink: plan.has(Feature::Payments).then(|| Arc::new(SimulatedSink::new(seed))),
+            sink: plan.pays_in_one_region().then(|| Arc::new(SimulatedSink::new(seed))),
             archives: SimulatedArchive::for_regions(databases, plan.sets_clocks()),
             actor_panics: plan.actor_panic_period().map(|it| Arc::new(ActorPanics::new(seed, it))),
             unknown_outcomes: plan
@@ -264,6 +264,8 @@ fn on_a_fresh_thread(job: &Job) -> Run {
         let (retry_responses, exit_errors) = Default::default();
         Run { trace, plan: job.plan.clone(), retry_responses, exit_errors, outcome }
     });
+    let repairs = run.trace.repairs().into_iter();
+    run.outcome.violations.extend(repairs.map(|line| Violation::new(progress::WAKES, line)));
     // Panics come first, because they may have caused the other violations.
     run.outcome.violations.splice(..0, panics);
     run

@@ -62,6 +62,8 @@ struct TraceLines {
     lines: VecDeque<(u64, Box<str>)>,
     /// Number of all lines.
     count: usize,
+    /// See [`Trace::repairs`]. An excerpt does not drop these lines.
+    repairs: Vec<String>,
 }
 
 impl Trace {
@@ -91,6 +93,11 @@ impl Trace {
     pub fn sum(&self) -> (u64, usize) {
         let lines = self.lines.lock();
         (lines.hash, lines.count)
+    }
+
+    /// Returns the lines in which a node reports work that no applied command had woken.
+    pub fn repairs(&self) -> Vec<String> {
+        self.lines.lock().repairs.clone()
     }
 
     /// Returns the lines that contain one of these words.
@@ -169,6 +176,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Trace {
         }
         let _ = write!(text.0, " {} {}:", metadata.level(), metadata.target());
         event.record(&mut text);
+        if text.0.contains(actors::RESYNC_REPAIR) {
+            self.lines.lock().repairs.push(text.0.clone());
+        }
         self.add(text.0);
     }
 }

@@ -5,7 +5,8 @@
 //! 2. **Durable.** What two disks had when a phone broke is on all nodes at the end.
 //! 3. **Complete.** The trail of a phone that kept sending has no gap.
 //! 4. **Delivered.** 7 s after a tap, the dispatch centre has it, or agents see that they must
-//!    call. The centre gets each emergency under one key.
+//!    call. That also holds for a tap that reopens a closed emergency. The centre gets each round
+//!    under one key.
 //! 5. **Merged.** All nodes show the same incidents.
 //! 6. **Closed by people.** An incident is closed exactly if an agent closed it and knew every tap.
 //! 7. **Private.** Nothing that a driver gets mentions the emergency of their rider.
@@ -70,6 +71,8 @@ struct Timeline {
     listeners: usize,
     /// When each tap got its first response.
     responded: BTreeMap<u32, u64>,
+    /// The taps that reached a node which knew that the incident was closed.
+    reopening: BTreeSet<u32>,
     /// What two disks had when the phone broke.
     durable: Option<Vec<u32>>,
     /// The number of entries, if the phone has sent all of them.
@@ -136,8 +139,10 @@ fn build_timelines(observations: &[Observation], found: &mut Violations) -> Time
                 timeline.taps.entry(*entry).or_insert(at_ms);
                 timeline.listeners = *listeners;
             }
-            IncidentObservation::TapAcked { incident, entry } => {
-                of(&mut timelines, incident).responded.entry(*entry).or_insert(at_ms);
+            IncidentObservation::TapAcked { incident, entry, reopens } => {
+                let timeline = of(&mut timelines, incident);
+                timeline.responded.entry(*entry).or_insert(at_ms);
+                timeline.reopening.extend(reopens.then_some(*entry));
             }
             IncidentObservation::Broke { incident, entries } => {
                 of(&mut timelines, incident).durable = Some(entries.clone());
@@ -181,29 +186,31 @@ fn taps_get_responses(
     }
 }
 
-/// Checks the tap that began the incident. A phone that has seen a closing begins a new incident.
+/// Checks each tap that opened the incident: the first one, and those after a closing.
 fn the_centre_is_informed(
     incident: IncidentId,
     timeline: &Timeline,
     at_end: &IncidentsAtEnd,
     found: &mut Violations,
 ) {
-    let Some(sent_ms) = timeline.taps.values().next() else { return };
-    let due_ms = at_end.reach.first_after(timeline.listeners, *sent_ms, DELIVERY_DEADLINE_MS);
-    let Some(due_ms) = due_ms else { return };
-    if timeline.close_requested.values().any(|at_ms| *at_ms < due_ms) {
-        return;
-    }
-    let mut alarms = at_end.alarms.iter();
-    let informed =
-        alarms.any(|alarm| alarm.incident == incident && alarm.round == 0 && alarm.at_ms <= due_ms);
-    let seen_by = *sent_ms..=due_ms + POLL_LAG_MS;
-    if !informed && !timeline.shown.iter().any(|at| seen_by.contains(at)) {
-        let what = format!(
-            "{incident}: after the tap at {sent_ms} ms, neither the dispatch centre nor agents \
-             had it at {due_ms} ms"
-        );
-        found.add(IncidentInvariant::Delivered, what);
+    for (round, (entry, sent_ms)) in (0u32..).zip(&timeline.taps) {
+        let due_ms = at_end.reach.first_after(timeline.listeners, *sent_ms, DELIVERY_DEADLINE_MS);
+        let opens = round == 0 || timeline.reopening.contains(entry);
+        let Some(due_ms) = due_ms.filter(|_| opens) else { continue };
+        if timeline.close_requested.range(round + 1..).any(|(_, at_ms)| *at_ms < due_ms) {
+            continue;
+        }
+        let informed = at_end.alarms.iter().any(|alarm| {
+            alarm.incident == incident && alarm.round == round && alarm.at_ms <= due_ms
+        });
+        let seen_by = *sent_ms..=due_ms + POLL_LAG_MS;
+        if !informed && !timeline.shown.iter().any(|at| seen_by.contains(at)) {
+            let what = format!(
+                "{incident}: after the tap at {sent_ms} ms, neither the dispatch centre nor agents \
+                 had it at {due_ms} ms"
+            );
+            found.add(IncidentInvariant::Delivered, what);
+        }
     }
 }
 

@@ -125,11 +125,20 @@ pub const fn with_recovery(fault: Range<u64>) -> Range<u64> {
     fault.start..fault.end.saturating_add(RECOVERY_MS)
 }
 
-/// Returns the periods in which clients saw that a node, or their own process, was slow or down.
+/// Returns the periods in which a node, or the process of the clients, was slow while the machine
+/// was overloaded. A node that is slow on an idle machine has no excuse.
 pub fn overloads(observations: &[Observation]) -> Vec<Range<u64>> {
+    let overloaded = Periods::of(observations.iter().filter_map(|one| {
+        let Operation::Dispatch(DispatchObservation::MachineOverloaded { since_ms }) =
+            one.operation
+        else {
+            return None;
+        };
+        Some(since_ms..one.at_ms)
+    }));
     let slow = |Observation { at_ms, operation }: &Observation| {
         let (since_ms, limit_ms) = delay_of(operation)?;
-        let period = since_ms..*at_ms;
+        let period = Some(since_ms..*at_ms).filter(|period| overloaded.overlaps(period))?;
         match at_ms.saturating_sub(since_ms) {
             STALL_MS.. => Some(with_recovery(period)),
             took_ms => (took_ms >= limit_ms).then_some(period),
@@ -362,6 +371,7 @@ impl<'a> IndexedHistory<'a> {
             }
             DispatchObservation::Arrived { .. }
             | DispatchObservation::Stalled { .. }
+            | DispatchObservation::MachineOverloaded { .. }
             | DispatchObservation::WaitEnded { .. } => {}
         }
     }

@@ -94,14 +94,16 @@ impl KnownTrips {
     }
 }
 
+/// Returns the observations in the lost region, and those after the move to the next one.
+pub fn split_at_move(observations: &[Observation]) -> (&[Observation], &[Observation]) {
+    let moved = observations.iter().position(Observation::is_move);
+    observations.split_at(moved.unwrap_or(observations.len()))
+}
+
 impl LostRegion {
     /// Compares a run in which clients moved to another region with the records there.
     pub fn of(observations: &[Observation], at_end: &AtEnd) -> Self {
-        let moved = |one: &Observation| {
-            matches!(one.operation, Operation::Phone(PhoneObservation::Moved { .. }))
-        };
-        let moved = observations.iter().position(moved).unwrap_or(observations.len());
-        let (before, after) = observations.split_at(moved);
+        let (before, after) = split_at_move(observations);
         let known = KnownTrips::of(before);
         let is_over = |trip: &TripId| {
             known.ended.contains(trip) || known.copies.get(trip).is_some_and(|copy| copy.over)

@@ -21,6 +21,8 @@
 //! 8. **Decided.** The first decision about a waiting bill wins. An acknowledged settlement is
 //!    final, no objection is accepted after a decision, and an acknowledged objection stops the
 //!    timer.
+//! 9. **Timely.** A card is charged within [`CHARGE_WITHIN_MS`] of the trip's end, unless the bill
+//!    waits for a decision or the card is declined.
 
 use super::Violation;
 use crate::history::{
@@ -53,6 +55,8 @@ pub enum PaymentInvariant {
     Blocked,
     /// The first decision about a waiting bill wins.
     Decided,
+    /// No charge is stuck.
+    Timely,
 }
 
 impl PaymentInvariant {
@@ -67,6 +71,7 @@ impl PaymentInvariant {
             Self::Earned => "drivers paid",
             Self::Blocked => "debtors blocked",
             Self::Decided => "first decision wins",
+            Self::Timely => "charged in time",
         }
     }
 }
@@ -74,6 +79,10 @@ impl PaymentInvariant {
 /// The provider charges a card a moment before the cluster knows of it. Both times come from one
 /// clock, but one of them is rounded.
 const CLOCK_ROUNDING_SLACK_MS: u64 = 100;
+
+/// The time from the end of a trip to its charge, with all faults. The longest ones last 40 s in
+/// the cluster and 30 s at the provider, and each lost response adds a timeout.
+pub const CHARGE_WITHIN_MS: u64 = 180_000;
 
 struct Violations(Vec<Violation>);
 
@@ -93,6 +102,7 @@ pub fn check_payments(observations: &[Observation], at_end: &PaymentsAtEnd) -> V
     drivers_have_what_they_earned(at_end, &mut found);
     debtors_do_not_book(observations, at_end, &mut found);
     requests_decide_payments(observations, at_end, &mut found);
+    charges_are_timely(observations, at_end, &mut found);
     let Violations(mut found) = found;
     found.sort_unstable();
     found.dedup();
@@ -150,6 +160,28 @@ fn charges_are_owed_and_made_once(
                 let what = format!("{payment} was charged {money}, but its trip has no bill");
                 found.add(PaymentInvariant::Owed, what);
             }
+        }
+    }
+}
+
+fn charges_are_timely(
+    observations: &[Observation],
+    at_end: &PaymentsAtEnd,
+    found: &mut Violations,
+) {
+    let mut billed_ms = BTreeMap::new();
+    for (at_ms, what) in payments(observations) {
+        if let PaymentObservation::Billed { trip, .. } = what {
+            billed_ms.insert(PaymentId::of(*trip), at_ms);
+        }
+    }
+    let waited = at_end.waited(observations);
+    for line in at_end.statement.charges.iter().filter(|line| !line.was_declined) {
+        let Some(payment) = line.payment.filter(|id| !waited.contains(id)) else { continue };
+        let took_ms = billed_ms.get(&payment).map_or(0, |at_ms| line.at_ms.saturating_sub(*at_ms));
+        if took_ms > CHARGE_WITHIN_MS {
+            let what = format!("{payment} was charged {took_ms} ms after the end of its trip");
+            found.add(PaymentInvariant::Timely, what);
         }
     }
 }

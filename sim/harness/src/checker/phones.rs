@@ -38,7 +38,7 @@ impl PhoneInvariant {
         }
     }
 
-    pub(super) fn violation(self, what: String) -> Violation {
+    pub fn violation(self, what: String) -> Violation {
         Violation::Phone { rule: self, what }
     }
 }

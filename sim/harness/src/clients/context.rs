@@ -119,6 +119,8 @@ pub struct Habits {
     /// Whether riders cancel what still searches at the end of a run, instead of waiting until it
     /// expires. The desk always does, because its bookings search for an hour.
     pub cancels_at_end: bool,
+    /// The longest time until a driver's phone follows the others to the next region, in wall time.
+    pub moves_within_ms: u64,
 }
 
 /// How often and for how long each driver's phone falls silent, in wall milliseconds. Both times
@@ -158,6 +160,7 @@ impl Habits {
             silences: None,
             desk_bookings: 0.0,
             cancels_at_end: false,
+            moves_within_ms: 0,
         }
     }
 

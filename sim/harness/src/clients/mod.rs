@@ -16,5 +16,4 @@ pub mod readback;
 pub mod region;
 pub mod register;
 pub(super) mod rider;
-pub mod stall_probe;
 pub mod workload;

@@ -8,9 +8,9 @@ use serde::Serialize;
 use std::net::SocketAddr;
 
 /// A node that needs this long for a read may also miss the timeout of a search.
-pub(crate) const SLOW_MS: u64 = 150;
+pub const SLOW_MS: u64 = 150;
 /// A stall of this length counts as a fault, because messages between nodes may time out.
-pub(crate) const STALL_MS: u64 = 500;
+pub const STALL_MS: u64 = 500;
 
 /// An observation about the search for drivers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -62,6 +62,10 @@ pub enum DispatchObservation {
     },
     /// Until now, a node or the process of the clients was slow or down.
     Stalled {
+        since_ms: u64,
+    },
+    /// Until now, the cores or the disk of the machine could not keep up.
+    MachineOverloaded {
         since_ms: u64,
     },
 }

@@ -285,6 +285,22 @@ pub enum PaymentObservation {
     },
 }
 
+impl PaymentObservation {
+    /// Returns the payment that it is about, if it is about one.
+    pub const fn payment(&self) -> Option<PaymentId> {
+        match *self {
+            Self::Billed { trip, .. } | Self::Cash { trip } => Some(PaymentId::of(trip)),
+            Self::Failed { payment, .. }
+            | Self::Waiting { payment }
+            | Self::Requested { payment, .. }
+            | Self::Acked { payment, .. }
+            | Self::Refunded { payment, .. }
+            | Self::RefundUnsettled { payment } => Some(payment),
+            Self::DebtIgnored { .. } | Self::Unbalanced { .. } => None,
+        }
+    }
+}
+
 /// An observation about an emergency.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -307,6 +323,8 @@ pub enum IncidentObservation {
         incident: IncidentId,
         /// The number of the tap's entry.
         entry: u32,
+        /// Whether the node that responded had told this phone before that the incident is closed.
+        reopens: bool,
     },
     /// A phone broke for good. By its last response, two disks have these entries.
     Broke {
@@ -414,6 +432,13 @@ pub struct Observation {
     pub operation: Operation,
 }
 
+impl Observation {
+    /// Whether clients have moved to the next region at this point.
+    pub const fn is_move(&self) -> bool {
+        matches!(self.operation, Operation::Phone(PhoneObservation::Moved { .. }))
+    }
+}
+
 /// The history of all clients. It is shared, so that its order is the order of the observations.
 #[derive(Debug)]
 pub struct History {
@@ -468,7 +493,7 @@ impl History {
     }
 
     /// Records an observation about the search for drivers.
-    pub(crate) fn note_dispatch(&self, seen: DispatchObservation) {
+    pub fn note_dispatch(&self, seen: DispatchObservation) {
         self.note(Operation::Dispatch(seen));
     }
 

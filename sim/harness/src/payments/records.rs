@@ -1,12 +1,12 @@
 //! What the cluster and the provider have about payments at the end of a run: the evidence for the
 //! invariants of [`crate::checker::payments`].
 
-use crate::history::Read;
+use crate::history::{Observation, PaymentRequests, Read};
 use crate::money::{Money, Sums};
 use crate::payments::{Account, DisputeStatus};
 use api::{Accounts, PartitionAccounts, Payment, PaymentStatus};
 use proto::units::WallMs;
-use proto::{DriverId, PaymentId, TripId};
+use proto::{DriverId, PaymentId, RegionId, TripId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The money of a driver.
@@ -29,8 +29,10 @@ pub struct ChargeLine {
     pub money: Money,
     /// When the card was charged, in milliseconds of the run.
     pub at_ms: u64,
-    /// Whether nothing went wrong: no fault, and no declined card.
-    pub smooth: bool,
+    /// Whether an attempt was declined, so that the charge had to wait for the payer.
+    pub was_declined: bool,
+    /// Whether a request about it met a fault of the provider.
+    pub was_disturbed: bool,
 }
 
 /// A refund of the provider.
@@ -76,7 +78,8 @@ impl Statement {
                 intent: intent.id.clone(),
                 money: money(intent.amount, &intent.currency),
                 at_ms: run_ms(charge.at),
-                smooth: intent.declines == 0 && named.is_none_or(|named| !disturbed(named)),
+                was_declined: intent.declines > 0,
+                was_disturbed: named.is_some_and(|named| disturbed(named)),
             });
         }
         for refund in account.refunds() {
@@ -139,11 +142,38 @@ pub struct PaymentsAtEnd {
     pub accounts: Option<Accounts>,
     /// What the provider has charged and refunded.
     pub statement: Statement,
+    /// The charges that a lost region has made for trips without a bill here.
+    pub foreign_charges: Vec<ChargeLine>,
     /// What `hansom payments reconcile` has found, if it ran.
     pub differences: Vec<String>,
 }
 
 impl PaymentsAtEnd {
+    /// Returns the payments that have waited for the payer or the office.
+    pub fn waited(&self, observations: &[Observation]) -> BTreeSet<PaymentId> {
+        let is_marked =
+            |read: &Read<Payment>| read.is().is_some_and(|it| it.review_reason.is_some());
+        let marked = self.payments.iter().filter(|(_, read)| is_marked(read)).map(|(id, _)| *id);
+        PaymentRequests::by_payment(observations).into_keys().chain(marked).collect()
+    }
+
+    /// Whether a payment belongs to a trip of the first region that has no bill in this one.
+    pub fn is_foreign(&self, id: PaymentId) -> bool {
+        id.region() == RegionId::FIRST && !self.bills.contains_key(&id.trip())
+    }
+
+    /// Sets aside the foreign payments after the first region was lost. Regions share the account
+    /// at the provider, but each keeps its own books.
+    pub fn set_aside_foreign(&mut self) {
+        let mut statement = std::mem::take(&mut self.statement);
+        let is_foreign = |id: Option<PaymentId>| id.is_some_and(|id| self.is_foreign(id));
+        let foreign = statement.charges.extract_if(.., |line| is_foreign(line.payment)).collect();
+        statement.refunds.retain(|line| !is_foreign(line.payment));
+        let mut payments = self.payments.clone();
+        payments.retain(|id, _| !self.is_foreign(*id));
+        (self.statement, self.foreign_charges, self.payments) = (statement, foreign, payments);
+    }
+
     /// Returns the amount for which the office has settled a bill, if that differs from the bill.
     pub fn settled_minor(&self, id: PaymentId) -> Option<u64> {
         let payment = self.payments.get(&id)?.is()?;

@@ -3,7 +3,7 @@
 
 use crate::history::IncidentObservation;
 use api::client::{SosLog, SosRequest};
-use api::{SosCaller, SosRaised, SosReceipt};
+use api::{IncidentState, SosCaller, SosRaised, SosReceipt};
 use proto::units::{MonoMs, Point, WallMs};
 use proto::{IncidentId, TripId};
 use std::collections::BTreeSet;
@@ -35,6 +35,9 @@ pub struct CallerPlan {
     pub moves_ms: u64,
     /// When the caller presses the button again, in milliseconds after the first time.
     pub again_ms: Option<u64>,
+    /// Whether the app taps again under the old id although it has seen the closing. Our pages do
+    /// not, but the API reopens the incident for other apps.
+    pub keeps_id: bool,
     /// Whether the phone breaks for good as soon as two disks have its entries.
     pub breaks: bool,
 }
@@ -47,7 +50,7 @@ impl CallerPlan {
         let is_again = below(SECOND_TAP_ONE_IN) == 0 && !breaks;
         let again_ms =
             is_again.then(|| (SECOND_TAP_DELAY_MS.start + below(SECOND_TAP_DELAY_MS.len())) as u64);
-        Self { moves_ms: TRACKING_DURATION_MS, again_ms, breaks }
+        Self { moves_ms: TRACKING_DURATION_MS, again_ms, keeps_id: number % 4 == 1, breaks }
     }
 }
 
@@ -74,6 +77,8 @@ pub struct Caller {
     next_position: MonoMs,
     /// The taps that no response has confirmed, by the numbers of their entries.
     waiting: BTreeSet<u32>,
+    /// The listeners that have responded that the incident is closed, and on two disks.
+    closed_at: BTreeSet<usize>,
     winding_down: bool,
     broke: bool,
     /// What happened since it was last taken.
@@ -101,13 +106,14 @@ impl Caller {
             began: now,
             next_position: now,
             waiting: BTreeSet::new(),
+            closed_at: BTreeSet::new(),
             winding_down: false,
             broke: false,
             seen: Vec::new(),
         }
     }
 
-    /// The current incident. A tap after its closing begins another one.
+    /// The current incident. A tap after its closing usually begins another one.
     pub const fn incident(&self) -> IncidentId {
         self.log.incident()
     }
@@ -142,8 +148,9 @@ impl Caller {
         if is_again {
             self.plan.again_ms = None;
         }
-        if is_again && self.log.is_finished() {
+        if is_again && self.log.is_finished() && !self.plan.keeps_id {
             self.forget();
+            self.closed_at.clear();
             let next = IncidentId::from_raw(self.incident().to_raw().wrapping_add(1));
             self.log = SosLog::new(next, self.listeners.0, self.listeners.1);
         }
@@ -222,8 +229,15 @@ impl Caller {
         let entries: Vec<u32> = request.upload.entries.iter().map(|entry| entry.n).collect();
         for entry in &entries {
             if self.waiting.remove(entry) {
-                self.seen.push(IncidentObservation::TapAcked { incident, entry: *entry });
+                // A node that has missed the closing takes the incident for reported.
+                let reopens = self.closed_at.contains(&request.listener);
+                self.seen.push(IncidentObservation::TapAcked { incident, entry: *entry, reopens });
             }
+        }
+        // A closing that arrives after a tap was made does not know that tap.
+        if receipt.state == IncidentState::Closed && receipt.copies >= 2 && self.waiting.is_empty()
+        {
+            self.closed_at.insert(request.listener);
         }
         if self.plan.breaks && receipt.copies >= 2 && receipt.missing.is_empty() {
             self.broke = true;
@@ -236,7 +250,6 @@ impl Caller {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use api::IncidentState;
 
     const INCIDENT: IncidentId = IncidentId::from_raw(7);
 
@@ -270,14 +283,15 @@ mod tests {
 
     #[test]
     fn a_phone_sends_two_positions_a_second_and_forgets_them_when_support_has_closed() {
-        let mut caller = caller(CallerPlan { moves_ms: 10_000, again_ms: None, breaks: false });
+        let mut caller =
+            caller(CallerPlan { moves_ms: 10_000, again_ms: None, keeps_id: false, breaks: false });
         let sent = act(&mut caller, 60_000, &receipt(2, IncidentState::Closed));
         let numbers: BTreeSet<u32> = sent.iter().copied().collect();
         assert!(numbers.iter().copied().eq(0..21), "a tap and 20 positions: {sent:?}");
         let incident = INCIDENT;
         let expected = [
             IncidentObservation::Tapped { incident, entry: 0, listeners: 3 },
-            IncidentObservation::TapAcked { incident, entry: 0 },
+            IncidentObservation::TapAcked { incident, entry: 0, reopens: false },
             IncidentObservation::Forgot { incident, entries: 21 },
         ];
         assert_eq!(caller.take_seen(), expected);
@@ -286,7 +300,12 @@ mod tests {
     #[test]
     fn a_second_tap_begins_a_new_incident_only_after_the_closing() {
         let tapped = |state| {
-            let plan = CallerPlan { moves_ms: 10_000, again_ms: Some(9_500), breaks: false };
+            let plan = CallerPlan {
+                moves_ms: 10_000,
+                again_ms: Some(9_500),
+                keeps_id: false,
+                breaks: false,
+            };
             let mut caller = caller(plan);
             act(&mut caller, 60_000, &receipt(2, state));
             let incident = |seen| {
@@ -302,7 +321,8 @@ mod tests {
     #[test]
     fn a_phone_that_all_listeners_refuse_waits_as_long_as_they_say() {
         let requests = |sent_ms| {
-            let mut caller = caller(CallerPlan { moves_ms: 0, again_ms: None, breaks: false });
+            let mut caller =
+                caller(CallerPlan { moves_ms: 0, again_ms: None, keeps_id: false, breaks: false });
             act(&mut caller, 2_000, &Err(sent_ms)).len()
         };
         assert_eq!(requests(Some(2_000)), 3, "the tap once to each listener");
@@ -311,7 +331,8 @@ mod tests {
 
     #[test]
     fn a_phone_breaks_when_two_disks_have_its_entries() {
-        let mut caller = caller(CallerPlan { moves_ms: 10_000, again_ms: None, breaks: true });
+        let mut caller =
+            caller(CallerPlan { moves_ms: 10_000, again_ms: None, keeps_id: false, breaks: true });
         act(&mut caller, 1_200, &receipt(1, IncidentState::Open));
         assert!(
             !caller.take_seen().iter().any(|it| matches!(it, IncidentObservation::Broke { .. }))
@@ -329,8 +350,12 @@ mod tests {
 
     #[test]
     fn a_caller_who_winds_down_sends_only_pending_entries() {
-        let mut caller =
-            caller(CallerPlan { moves_ms: 10_000, again_ms: Some(9_000), breaks: false });
+        let mut caller = caller(CallerPlan {
+            moves_ms: 10_000,
+            again_ms: Some(9_000),
+            keeps_id: false,
+            breaks: false,
+        });
         act(&mut caller, 1_000, &receipt(2, IncidentState::Open));
         caller.hurry(WallMs(1_000));
         act(&mut caller, 60_000, &receipt(2, IncidentState::Closed));

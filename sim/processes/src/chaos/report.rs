@@ -212,6 +212,15 @@ impl ChaosReport {
             sources.unrecovered,
         );
         void.extend(city.void.clone());
+        // Faults leave few bookings for the limit of 4 s, but that of 15 s applies during them.
+        let checked = if setup.kinds.is_empty() {
+            city.liveness.map_or(0, |liveness| liveness.checked)
+        } else {
+            sources.availability.in_time + sources.availability.late
+        };
+        if checked == 0 {
+            void.push("no booking was checked for a timely offer".into());
+        }
         let notifications = sources.journal.figures;
         if notifications.pushes == 0 || notifications.sms == 0 {
             void.push("no push or no SMS was delivered".into());

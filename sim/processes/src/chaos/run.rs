@@ -28,6 +28,7 @@ use crate::report::{
     ReportInputs as CitySources, RunSettings,
 };
 use crate::scheduler_delay::SchedulerDelay;
+use crate::stall_probe;
 use proto::units::Clock;
 use sim_harness::checker::incidents::check_incidents;
 use sim_harness::checker::liveness::arrivals::ArrivalStats;
@@ -44,7 +45,6 @@ use sim_harness::clients::honest_rides;
 use sim_harness::clients::payments::{CASH, SHORT_NOTICE_FLAG, read_payments};
 use sim_harness::clients::readback::read_back;
 use sim_harness::clients::register::use_wallet;
-use sim_harness::clients::stall_probe;
 use sim_harness::clients::workload::{People, Workload, WorkloadOutcome};
 use sim_harness::history::History;
 use sim_harness::payments::Faults;

@@ -3,7 +3,6 @@
 
 use super::{DemoError, millis};
 use crate::nodes::injector::FaultInjector;
-use crate::report::FaultReport;
 use proto::units::Clock;
 use sim_harness::clients::context::WorkloadError;
 use sim_harness::history::History;
@@ -73,19 +72,5 @@ impl EmergencyCalls {
     pub(super) async fn records(&self, injector: &FaultInjector) -> Option<IncidentsAtEnd> {
         let emergencies = self.0.as_ref()?;
         Some(Box::pin(emergencies.records(injector.names())).await)
-    }
-}
-
-/// Returns whether a node was missing at a time, in milliseconds of the run. The first rider booked
-/// at `began_ms`.
-pub(super) fn during_fault(harm: &FaultReport, began_ms: u64) -> impl Fn(u64) -> bool + use<> {
-    let kill = harm.kill.as_ref().map(|kill| (kill.at_ms, kill.whole_after_ms));
-    let disk = harm.disk.as_ref().map(|disk| (disk.at_ms, disk.whole_after_ms));
-    let faults: Vec<_> = kill.into_iter().chain(disk).collect();
-    move |at_ms| {
-        let at_ms = at_ms.saturating_sub(began_ms);
-        faults.iter().any(|(from_ms, whole_after_ms)| {
-            at_ms >= *from_ms && whole_after_ms.is_none_or(|after_ms| at_ms <= from_ms + after_ms)
-        })
     }
 }

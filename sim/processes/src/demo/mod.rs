@@ -41,6 +41,7 @@ use crate::report::progress::{Printer, Progress, print_status};
 use crate::report::{
     FaultReport, IncidentStats, PaymentStats, PhoneBackupStats, Report, ReportInputs, RunSettings,
 };
+use crate::stall_probe;
 use emergencies::EmergencyCalls;
 use futures_util::future::LocalBoxFuture;
 use machine::Capacity;
@@ -61,7 +62,6 @@ use sim_harness::clients::context::Habits;
 use sim_harness::clients::counters::ClientCounters;
 use sim_harness::clients::payments::read_payments;
 use sim_harness::clients::readback::read_back;
-use sim_harness::clients::stall_probe;
 use sim_harness::clients::workload::Workload;
 use sim_harness::history::History;
 use sim_harness::payments::{Faults, ProviderServer};
@@ -499,14 +499,14 @@ impl Settings {
         };
         let called = Box::pin(calls.records(injector)).await;
         let mut violations = checker::check(&seen, &at_end);
-        // Each fault of the demo stops a node, so the probe has noted it.
+        let outages = harm.outages(history.ms(began)).map(liveness::with_recovery);
         let (coverage, not_offered) =
-            liveness::check(&seen, &at_end, &limits, liveness::overloads(&seen));
+            liveness::check(&seen, &at_end, &limits, outages.chain(liveness::overloads(&seen)));
         violations.extend(not_offered);
         let liveness = Some(coverage);
         violations.extend(called.iter().flat_map(|read| check_incidents(&history.read(), read)));
         let incidents = called.map(|read| {
-            let disturbed = emergencies::during_fault(&harm, history.ms(began));
+            let disturbed = |at_ms| harm.outages(history.ms(began)).any(|it| it.contains(&at_ms));
             IncidentStats::of(&history.read(), &read.alarms, disturbed)
         });
         let mut events = None;

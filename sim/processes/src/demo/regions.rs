@@ -30,6 +30,7 @@ use crate::report::progress::{Progress, print_status};
 use crate::report::{
     FaultReport, PhoneBackupStats, RegionLossStats, Report, ReportInputs, RunSettings,
 };
+use crate::stall_probe;
 use keys::SealKeys;
 use loss::RegionLossRunner;
 use operator::RegionOperator;
@@ -41,7 +42,6 @@ use sim_harness::clients::client::Client;
 use sim_harness::clients::counters::ClientCounters;
 use sim_harness::clients::readback::read_back;
 use sim_harness::clients::region::ActiveRegion;
-use sim_harness::clients::stall_probe;
 use sim_harness::clients::workload::Workload;
 use sim_harness::history::{History, Observation, Operation};
 use sim_harness::policy::ScaledPolicy;

@@ -7,6 +7,7 @@ use crate::scheduler_delay::STALL_MAX_MS;
 use crate::stats::Distribution;
 use serde::Serialize;
 use sim_harness::clients::client::Client;
+use std::ops::Range;
 use std::time::Duration;
 
 /// How long partitions may lack a replica after the last ride.
@@ -216,6 +217,19 @@ impl Kills {
 }
 
 impl FaultReport {
+    /// Returns the periods in which a node or one of its replicas was missing, in milliseconds of
+    /// the run. The first rider booked at `began_ms`.
+    pub(crate) fn outages(&self, began_ms: u64) -> impl Iterator<Item = Range<u64>> {
+        let kills = self.kill.iter().chain(self.kills.iter().flat_map(|kills| &kills.each));
+        let kills = kills.map(|kill| (kill.at_ms, kill.whole_after_ms));
+        let disk = self.disk.iter().map(|disk| (disk.at_ms, disk.whole_after_ms));
+        let all = self.all.iter().map(|all| (all.at_ms, all.whole_after_ms));
+        kills.chain(disk).chain(all).map(move |(at_ms, whole_after_ms)| {
+            let from_ms = began_ms + at_ms;
+            from_ms..whole_after_ms.map_or(u64::MAX, |after_ms| from_ms + after_ms)
+        })
+    }
+
     /// Adds the rows of the table.
     pub(super) fn rows(&self, row: &mut impl FnMut(&str, String)) {
         let s = |ms: u64| ms as f64 / 1000.0;

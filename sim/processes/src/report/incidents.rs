@@ -45,7 +45,7 @@ impl IncidentStats {
                 IncidentObservation::Tapped { incident, entry, .. } => {
                     taps.insert((*incident, *entry), *at_ms);
                 }
-                IncidentObservation::TapAcked { incident, entry } => {
+                IncidentObservation::TapAcked { incident, entry, .. } => {
                     if let Some(sent_ms) = taps.get(&(*incident, *entry)) {
                         let took_ms = at_ms.saturating_sub(*sent_ms) as f64;
                         responses[usize::from(disturbed(*sent_ms))].push(took_ms);
@@ -117,9 +117,12 @@ mod tests {
         let tapped = |incident| IncidentObservation::Tapped { incident, entry: 0, listeners: 3 };
         let history = [
             seen(100, tapped(id(1))),
-            seen(130, IncidentObservation::TapAcked { incident: id(1), entry: 0 }),
+            seen(130, IncidentObservation::TapAcked { incident: id(1), entry: 0, reopens: false }),
             seen(1_000, tapped(id(2))),
-            seen(1_400, IncidentObservation::TapAcked { incident: id(2), entry: 0 }),
+            seen(
+                1_400,
+                IncidentObservation::TapAcked { incident: id(2), entry: 0, reopens: false },
+            ),
             seen(6_000, IncidentObservation::TaskShown { incident: id(2) }),
             seen(9_000, IncidentObservation::CloseAcked { incident: id(1), taps: 1 }),
         ];

@@ -4,7 +4,7 @@ use crate::stats::Distribution;
 use api::PaymentStatus;
 use proto::PaymentId;
 use serde::Serialize;
-use sim_harness::history::{Observation, PaymentRequests};
+use sim_harness::history::Observation;
 use sim_harness::payments::WaitingBillStats;
 use sim_harness::payments::records::PaymentsAtEnd;
 use std::collections::BTreeSet;
@@ -20,9 +20,10 @@ pub struct PaymentStats {
     /// Declined attempts.
     pub declines: u64,
     pub refunds: usize,
-    /// Time from the end of a trip until its payment was paid, in milliseconds.
+    /// Time from the end of a trip until its payment was paid, in milliseconds. Leaves out bills
+    /// that waited for a decision, which takes as long as people do.
     pub paid_after_ms: Distribution,
-    /// Like `paid_after_ms`, for payments without a wait, a fault of the provider or a decline.
+    /// Like `paid_after_ms`, for payments without a fault of the provider or a decline.
     pub smooth_ms: Distribution,
     pub waiting: WaitingBillStats,
 }
@@ -30,13 +31,15 @@ pub struct PaymentStats {
 impl PaymentStats {
     /// Computes the figures.
     pub fn of(observations: &[Observation], at_end: &PaymentsAtEnd) -> Self {
-        let waited = PaymentRequests::by_payment(observations);
-        let smooth = at_end.statement.charges.iter().filter(|line| line.smooth);
+        let waited = at_end.waited(observations);
+        let charges = at_end.statement.charges.iter();
+        let smooth = charges.filter(|line| !line.was_declined && !line.was_disturbed);
         let smooth: BTreeSet<PaymentId> = smooth.filter_map(|line| line.payment).collect();
         let mut all_ms = Vec::new();
         let mut smooth_ms = Vec::new();
         let charged: BTreeSet<PaymentId> =
             at_end.statement.charges.iter().filter_map(|line| line.payment).collect();
+        let mut paid = 0;
         let mut cash = 0;
         let mut unpaid = 0;
         for (id, payment) in at_end.payments.iter().filter_map(|(id, read)| Some((id, read.is()?)))
@@ -52,16 +55,20 @@ impl PaymentStats {
                 cash += 1;
                 continue;
             }
+            paid += 1;
+            if waited.contains(id) {
+                continue;
+            }
             // Both times come from leaders, whose clocks may differ.
             let settled_ms = payment.settled_at_ms.unwrap_or(payment.opened_at_ms);
             let took_ms = settled_ms.saturating_sub(payment.opened_at_ms) as f64;
             all_ms.push(took_ms);
-            if smooth.contains(id) && !waited.contains_key(id) {
+            if smooth.contains(id) {
                 smooth_ms.push(took_ms);
             }
         }
         Self {
-            paid: all_ms.len(),
+            paid,
             cash,
             unpaid,
             declines: at_end.statement.declines,
@@ -119,12 +126,14 @@ mod tests {
             (2, PaymentStatus::Paid, 9_000, false),
             (3, PaymentStatus::Failed, 0, false),
             (4, PaymentStatus::Paid, 0, false),
+            (5, PaymentStatus::Paid, 1_818_000, true),
         ] {
             let trip_id = TripId::generate(Slot(1), WallMs(1), n);
             let payment_id = PaymentId::of(trip_id);
             let payment = Payment {
                 opened_at_ms: 1_000,
                 settled_at_ms: (took_ms > 0).then_some(1_000 + took_ms),
+                review_reason: (n == 5).then_some(api::ReviewReason::Unknown),
                 ..sample_payment(payment_id, status)
             };
             at_end.payments.insert(payment_id, Read::Is(payment));
@@ -133,14 +142,16 @@ mod tests {
             }
             let money = Money { minor: 1, currency: "EUR".into() };
             let payment = Some(payment_id);
-            let line = ChargeLine { payment, intent: String::new(), money, at_ms: 1, smooth };
+            let (intent, was_disturbed) = (String::new(), !smooth);
+            let line =
+                ChargeLine { payment, intent, money, at_ms: 1, was_declined: false, was_disturbed };
             at_end.statement.charges.push(line);
         }
         let figures = PaymentStats::of(&[], &at_end);
-        assert_eq!((figures.paid, figures.cash, figures.unpaid), (2, 1, 1));
+        assert_eq!((figures.paid, figures.cash, figures.unpaid), (3, 1, 1));
         assert_eq!((figures.paid_after_ms.max, figures.smooth_ms.max), (9_000.0, 300.0));
         let [payments, times, _] = figures.rows();
-        assert!(payments[1].starts_with("2 by card, 1 in cash, 1 not paid; "), "{payments:?}");
+        assert!(payments[1].starts_with("3 by card, 1 in cash, 1 not paid; "), "{payments:?}");
         assert!(times[1].contains("max 9.00 s; p99 0.30 s without"), "{times:?}");
     }
 }

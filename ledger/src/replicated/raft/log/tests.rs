@@ -26,6 +26,7 @@ impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
         let group = GroupId(1);
         let deps = StoreDeps {
             applied: tokio::sync::watch::Sender::new(()),
+            applied_commands: tokio::sync::broadcast::Sender::new(1),
             segments: segment_files::tests::blank(),
             images: Default::default(),
             snapshots: Snapshots::new(shelf, BTreeMap::new()),

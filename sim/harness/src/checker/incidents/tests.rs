@@ -22,11 +22,13 @@ impl Run {
         self.seen.sort_by_key(|seen| seen.at_ms);
     }
 
-    /// Adds a tap that gets its response after 50 ms.
+    /// Adds a tap that gets its response after 50 ms, from a node that knows all earlier closings.
     fn tap(&mut self, incident: IncidentId, entry: u32, at_ms: u64) {
         let listeners = NODES.len();
         self.observe(at_ms, IncidentObservation::Tapped { incident, entry, listeners });
-        self.observe(at_ms + 50, IncidentObservation::TapAcked { incident, entry });
+        let closing = Operation::Incident(IncidentObservation::CloseAcked { incident, taps: 1 });
+        let reopens = self.seen.iter().any(|it| it.operation == closing && it.at_ms < at_ms);
+        self.observe(at_ms + 50, IncidentObservation::TapAcked { incident, entry, reopens });
     }
 
     fn alarm(&mut self, incident: IncidentId, round: u32, at_ms: u64) {
@@ -103,7 +105,7 @@ fn a_tap_without_a_response_is_found_while_a_node_serves() {
         !matches!(&seen.operation, Operation::Incident(IncidentObservation::TapAcked { incident, .. }) if *incident == id(2))
     });
     run.is_guilty_of(IncidentInvariant::Accepted, &[&id(2).to_string(), "never", "4000 ms"]);
-    run.observe(4_001, IncidentObservation::TapAcked { incident: id(2), entry: 0 });
+    run.observe(4_001, IncidentObservation::TapAcked { incident: id(2), entry: 0, reopens: false });
     run.is_guilty_of(IncidentInvariant::Accepted, &["at 4001 ms"]);
     // No node served for two seconds until 8 s.
     run.at_end.reach = NodeReachability::default();
@@ -148,11 +150,12 @@ fn the_centre_gets_an_emergency_or_agents_call() {
 }
 
 #[test]
-fn the_centre_gets_an_emergency_again_only_after_a_closing() {
+fn a_tap_after_the_closing_informs_the_centre_again_and_nothing_else_does() {
     let mut run = clean();
     run.tap(id(1), 2, 20_000);
     run.close(id(1), 2, 40_000);
     NODES.iter().for_each(|node| run.shows(node, id(1), 2, &[0, 1, 2]));
+    run.is_guilty_of(IncidentInvariant::Delivered, &["at 20000 ms", "27000 ms"]);
     run.alarm(id(1), 1, 20_100);
     assert_eq!(run.verdict(), [""; 0]);
     run.alarm(id(2), 3, 20_200);

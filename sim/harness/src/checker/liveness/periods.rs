@@ -24,6 +24,11 @@ impl Periods {
         self.0.iter().cloned()
     }
 
+    pub(super) fn overlaps(&self, period: &Range<u64>) -> bool {
+        let first = self.0.partition_point(|own| own.end <= period.start);
+        self.0.get(first).is_some_and(|own| own.start < period.end)
+    }
+
     /// Returns the parts of an interval that are not in this set.
     pub(super) fn gaps(&self, Range { mut start, end }: Range<u64>) -> Vec<Range<u64>> {
         let first = self.0.partition_point(|period| period.end <= start);

@@ -4,7 +4,7 @@ use super::*;
 use crate::history::dispatch::EndedOffer;
 use crate::history::{DriverAtEnd, Read};
 use DispatchObservation::{
-    Arrived, OfferPending, Parked, Reporting, Stalled, Unavailable, WaitEnded,
+    Arrived, MachineOverloaded, OfferPending, Parked, Reporting, Stalled, Unavailable, WaitEnded,
 };
 use proto::units::METRES_PER_DEGREE;
 use proto::{OfferId, RiderId, Slot, WallMs};
@@ -236,16 +236,25 @@ fn faults_and_their_recovery_are_excluded_and_counted() {
 
 #[test]
 fn a_slow_machine_violates_nothing() {
-    let stalls = |since_ms, at_ms| Town::unserved().at(at_ms, Stalled { since_ms });
+    let overloaded = |since_ms, at_ms| Town::unserved().at(at_ms, MachineOverloaded { since_ms });
+    let stalls = |since_ms, at_ms| overloaded(since_ms, at_ms).at(at_ms, Stalled { since_ms });
     assert!(!stalls(103_000, 103_200).breaks_invariant());
     assert!(stalls(95_000, 95_200).breaks_invariant(), "a short stall loses no message");
     assert!(!stalls(95_000, 96_000).breaks_invariant());
-    assert!(!Town::unserved().polls(2, 103_000..103_200, &[]).breaks_invariant());
+    assert!(!overloaded(103_100, 103_350).polls(2, 103_000..103_200, &[]).breaks_invariant());
     let waiting = |count| {
         (2..=count).fold(Town::unserved(), |town, number| town.waits(number, 100_000..106_000, &[]))
     };
     assert!(waiting(100).breaks_invariant());
     assert!(!waiting(101).breaks_invariant(), "load shedding may defer searches");
+}
+
+#[test]
+fn a_slow_node_on_an_idle_machine_has_no_excuse() {
+    let stalled = || Town::unserved().at(104_000, Stalled { since_ms: 103_000 });
+    assert!(stalled().breaks_invariant());
+    assert!(stalled().at(103_000, MachineOverloaded { since_ms: 102_000 }).breaks_invariant());
+    assert!(Town::unserved().polls(2, 103_000..103_200, &[]).breaks_invariant());
 }
 
 /// A fault of one node that begins just after the booking.

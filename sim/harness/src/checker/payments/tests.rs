@@ -39,7 +39,8 @@ impl Run {
             intent: format!("pi_{n}"),
             money: euros(minor),
             at_ms: at_ms + 1_000,
-            smooth: true,
+            was_declined: false,
+            was_disturbed: false,
         });
         let part = i64::try_from(minor * 8 / 10).unwrap();
         let driver = self.at_end.drivers.entry(DriverId::from_raw(1));
@@ -317,7 +318,8 @@ fn a_statement_is_read_from_the_account_of_the_provider() {
         intent,
         money: euros(1_000),
         at_ms: 30,
-        smooth: false,
+        was_declined: true,
+        was_disturbed: false,
     };
     let refund = RefundLine { payment: Some(payment(1)), number: Some(1), money: euros(400) };
     assert_eq!(statement.balance().to_string(), "600 EUR");
@@ -330,4 +332,19 @@ fn a_statement_is_read_from_the_account_of_the_provider() {
             ..Statement::default()
         }
     );
+}
+
+#[test]
+fn a_late_charge_is_a_violation_unless_it_waited_for_the_payer() {
+    let late = || {
+        let mut run = clean();
+        run.at_end.statement.charges[0].at_ms += CHARGE_WITHIN_MS;
+        run
+    };
+    late().is_guilty_of(&["charged in time", &payment(1).to_string()]);
+    let mut declined = late();
+    declined.at_end.statement.charges[0].was_declined = true;
+    let mut waited = late();
+    waited.observe(2_000, PaymentObservation::Waiting { payment: payment(1) });
+    assert_eq!([declined.verdict(), waited.verdict()].concat(), Vec::<String>::new());
 }

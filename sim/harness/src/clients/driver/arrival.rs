@@ -27,6 +27,7 @@ pub(super) async fn arrive(
     jobs: &mpsc::Sender<Trip>,
 ) {
     let region = context.region.number();
+    tokio::time::sleep(rng.ms(0..context.habits.moves_within_ms + 1)).await;
     for _ in 0..TRIES_MAX {
         let Err(requested) = me.copies.sync_trips(context, me.id).await else { break };
         pause(requested, rng).await;
@@ -61,7 +62,7 @@ async fn open_trip(context: &ClientContext, id: TripId, rng: &mut SeededRng) -> 
     (!trip.status.is_over()).then_some(trip)
 }
 
-async fn go_on_duty(context: &ClientContext, me: &DriverState, rng: &mut SeededRng) {
+pub(super) async fn go_on_duty(context: &ClientContext, me: &DriverState, rng: &mut SeededRng) {
     for _ in 0..TRIES_MAX {
         let call = context.client.api.go_online(me.id);
         let name = call.name();

@@ -3,7 +3,7 @@
 //! that it is compared to.
 
 use super::DriverState;
-use super::arrival::trips_after;
+use super::arrival::{go_on_duty, trips_after};
 use crate::city::clock::CityMs;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
@@ -15,7 +15,7 @@ use crate::random::SeededRng;
 use api::client::Party;
 use api::{StopAction, Trip, TripStatus};
 use proto::units::Point;
-use proto::{Code, TripId};
+use proto::{Code, RegionId, TripId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -59,6 +59,7 @@ pub(in crate::clients::driver) async fn serve_trips(
         let Some(trip) = to_drive.recv().await else { return };
         context.history.note_dispatch(DispatchObservation::Unavailable { driver: me.id });
         context.counters.on_trip.inc();
+        let is_of_lost_region = trip.trip_id.region() == RegionId::FIRST;
         trips.push(trip);
         loop {
             if context.region.number() != region {
@@ -87,6 +88,10 @@ pub(in crate::clients::driver) async fn serve_trips(
             trips.extend(std::iter::from_fn(|| to_drive.try_recv().ok()));
         }
         me.set_current(None);
+        // If the lost region has returned and served the trip, the next one has not seen the driver.
+        if is_of_lost_region && context.region.has_changed() {
+            Box::pin(go_on_duty(&context, &me, &mut rng)).await;
+        }
         context.counters.on_trip.dec();
     }
 }

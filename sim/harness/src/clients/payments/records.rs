@@ -4,7 +4,7 @@ use super::{FINAL_PAYMENT_TIMEOUT_MS, POLL_INTERVAL, Payments};
 use crate::clients::client::Client;
 use crate::clients::past_trips::past_trips;
 use crate::clients::readback::read_all;
-use crate::history::{PaymentObservation, PaymentRequests, Read};
+use crate::history::{Observation, PaymentObservation, PaymentRequests, Read};
 use crate::money::{Money, Sums};
 use crate::payments::records::{Earnings, PaymentsAtEnd, Statement, total, unbalanced};
 use crate::random::SeededRng;
@@ -48,10 +48,14 @@ pub async fn read_payments(
     let mut open: BTreeSet<PaymentId> =
         at_end.bills.keys().map(|trip| PaymentId::of(*trip)).collect();
     open.extend(PaymentRequests::by_payment(&payments.history.read()).into_keys());
+    let has_moved = payments.history.read().iter().any(Observation::is_move);
     let began = clock.mono();
     loop {
         at_end.payments.extend(read_all(client, seed, open, read, same).await);
         at_end.statement = payments.statement(clock);
+        if has_moved {
+            at_end.set_aside_foreign();
+        }
         let unread = at_end.statement.charges.iter().filter_map(|line| line.payment);
         open = unread.filter(|id| !at_end.payments.contains_key(id)).collect();
         let refunded = at_end.statement.refunded();
