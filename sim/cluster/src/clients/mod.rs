@@ -28,7 +28,6 @@ use crate::clients::old_records::OldRecords;
 use crate::clients::people::{drive, ride, ride_from_outskirts};
 use crate::clients::phone::{ClientContext, Party, Phone, Refused, RetryMode, get_once};
 use crate::clients::regions::Regions;
-use crate::clients::way_back::WayBack;
 use crate::invariants::converged::{self, PendingWork};
 use crate::invariants::located::{self, Probe};
 use crate::invariants::recovered::RiderArrival;
@@ -265,9 +264,7 @@ impl City {
         self.people.move_on(&NodeAddresses::new(
             self.cluster.surviving_machines().into_iter().map(http).collect(),
         ));
-        let mut traffic = self.lines.traffic();
-        traffic.have_moved = true;
-        traffic.way_back = WayBack::after(&self.history.read());
+        self.lines.traffic().have_moved = true;
     }
 
     /// When everything that clients wait for must have ended.
@@ -374,6 +371,7 @@ impl City {
             }
             position_probe::check_positions_are_fresh(&self).await;
         }
+        regions::cancel_rides_for_later(&self).await;
         self.closed.set(true);
         for task in others {
             task.await?;
@@ -399,7 +397,7 @@ impl City {
         if let Some(payments) = self.people.settle_payments(&self.drivers()).await {
             self.waiting_bills.set(WaitingBillStats::of(&self.history.read(), &payments));
             let found = if self.lines.traffic().have_moved {
-                let gone_back = self.lines.traffic().way_back.trips();
+                let gone_back = self.lines.traffic().way_back.trips.clone();
                 invariants::regions::check_payments(&self.history.read(), &payments, &gone_back)
             } else {
                 check_payments(&self.history.read(), &payments)

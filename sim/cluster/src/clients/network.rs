@@ -62,6 +62,7 @@ impl ClientNetwork {
             if response.status() == StatusCode::MISDIRECTED_REQUEST {
                 return Err(NoResponse::Lost);
             }
+            self.traffic.lock().way_back.note_booking(&response);
         }
         let is_problem = !response.status().is_success();
         let problem = is_problem.then(|| serde_json::from_slice(response.body()).ok()).flatten();

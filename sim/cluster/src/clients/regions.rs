@@ -8,8 +8,9 @@ use crate::invariants::regions::has_trip_before_pickup;
 use crate::random::SeededRng;
 use crate::world::hosts::http;
 use proto::RegionId;
-use serde_json::json;
-use sim_harness::history::AtEnd;
+use serde_json::{Value, json};
+use sim_harness::checker::lost_region::split_at_move;
+use sim_harness::history::{AtEnd, Observation, Operation};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
@@ -79,21 +80,51 @@ pub async fn take_over(city: Rc<City>) {
     expect_success("taking the city", operator.post("/v1/regions/cities/1/take", json!({})).await);
 }
 
+/// Cancels the rides for later that a region has sent to the next one after its return. Their
+/// callers have booked again, so nobody follows these rides, and they would outlast the run.
+pub async fn cancel_rides_for_later(city: &City) {
+    let Some(&old_node) = city.regions.returned.borrow().first() else { return };
+    let mut desk = city.phone("desk of the next region");
+    let history = city.history.read();
+    for Observation { operation, .. } in split_at_move(&history).0 {
+        let Operation::BookingAcked { booking, .. } = *operation else { continue };
+        let path = format!("/v1/bookings/{booking}");
+        let waits = |it: Value| {
+            it["pickup_at_ms"].is_u64()
+                && (it["status"] == "SCHEDULED" || it["status"] == "PENDING")
+        };
+        poll_until("the lost region has sent its rides for later", async || {
+            let (status, booking) = get_once(old_node, &path).await.ok()?;
+            (status < 500 && !waits(booking)).then_some(())
+        })
+        .await;
+        if desk.get(&path).await.is_ok_and(waits) {
+            city.history.note(Operation::CancelRequested { booking });
+            let reason = json!({ "reason": "the caller has booked again" });
+            let _has_ended = desk.post(&format!("{path}/cancel"), reason).await;
+        }
+    }
+}
+
 /// Checks that a region which has returned neither continues its old searches nor has sent them on.
-/// Their riders have booked again. `at_end` has the records of the second region.
+/// Their riders have booked again. Only rides for later go on. `at_end` has the records of the second region.
 pub async fn check_return(city: &City, at_end: &AtEnd) -> Vec<Violation> {
     let machines = city.regions.returned.take();
     if machines.is_empty() {
         return Vec::new();
     }
     let mut operator = operator(machines);
+    let mut desk = city.phone("auditor of the next region");
     let mut violations = Vec::new();
     for (id, copy) in at_end.bookings.iter().filter(|(id, _)| id.region() == RegionId::FIRST) {
-        if copy.is().is_some_and(|copy| copy.trip.is_none()) {
+        let path = format!("/v1/bookings/{id}");
+        if copy.is().is_some_and(|copy| copy.trip.is_none())
+            && !desk.get(&path).await.is_ok_and(|booking| booking["pickup_at_ms"].is_u64())
+        {
             violations
                 .push(Violation::new(INVARIANT, format!("{id} has come to the second region")));
         }
-        if let Ok(booking) = operator.get(&format!("/v1/bookings/{id}")).await
+        if let Ok(booking) = operator.get(&path).await
             && booking["status"] == "PENDING"
         {
             violations.push(Violation::new(INVARIANT, format!("{id} still searches: {booking}")));

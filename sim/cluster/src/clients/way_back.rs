@@ -7,8 +7,8 @@
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use proto::{BookingId, TripId};
-use sim_harness::history::{Observation, Operation};
-use std::collections::{BTreeMap, BTreeSet};
+use serde_json::Value;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 /// Which requests go to the lost region.
@@ -16,60 +16,49 @@ use std::net::SocketAddr;
 pub struct WayBack {
     /// The nodes of the lost region, once it has returned.
     pub nodes: Vec<SocketAddr>,
-    /// The trips that drivers accepted in that region.
-    accepted: BTreeMap<TripId, BookingId>,
-    /// Those whose phone was sent back.
-    gone_back: BTreeMap<TripId, BookingId>,
+    /// The trips whose phone was sent back.
+    pub trips: BTreeSet<TripId>,
+    /// The bookings of these trips.
+    pub bookings: BTreeSet<BookingId>,
     redirects: usize,
 }
 
 impl WayBack {
-    /// Creates the way back for the history in the lost region.
-    pub fn after(observations: &[Observation]) -> Self {
-        let accepted = observations.iter().filter_map(|one| {
-            let Operation::AcceptAcked { trip, booking, .. } = one.operation else { return None };
-            Some((trip, booking))
-        });
-        Self { accepted: accepted.collect(), ..Self::default() }
-    }
-
-    /// Returns the trips that the lost region has kept.
-    pub fn trips(&self) -> BTreeSet<TripId> {
-        self.gone_back.keys().copied().collect()
-    }
-
     /// Returns the request for the lost region, if the response of the next one refers to it.
     pub(super) fn redirect(
         &mut self,
         mut request: Request<Bytes>,
         response: &Response<Bytes>,
     ) -> Option<Request<Bytes>> {
-        let is_from_lost_region = |node: &SocketAddr| {
-            request.uri().authority().is_some_and(|host| host.as_str() == node.to_string())
-        };
-        if response.status() != StatusCode::MISDIRECTED_REQUEST
-            || self.nodes.is_empty()
-            || self.nodes.iter().any(is_from_lost_region)
-        {
+        let asked = request.uri().authority()?.as_str().parse().ok()?;
+        let is_referred = response.status() == StatusCode::MISDIRECTED_REQUEST;
+        if !is_referred || self.nodes.is_empty() || self.nodes.contains(&asked) {
             return None;
         }
-        let path = request.uri().path_and_query()?.to_string();
-        let mut named = path.clone();
+        let path = request.uri().path();
         if path.ends_with("/backup") {
             // The refusal names the trip that the lost region still serves.
-            named = String::from_utf8_lossy(response.body()).into_owned();
-            let kept = self.accepted.iter().filter(|(trip, _)| named.contains(&trip.to_string()));
-            self.gone_back.extend(kept);
-        }
-        let is_named = |(trip, booking): (&TripId, &BookingId)| {
-            named.contains(&trip.to_string()) || named.contains(&booking.to_string())
-        };
-        if !self.gone_back.iter().any(is_named) {
+            let refusal = str::from_utf8(response.body()).ok()?;
+            self.trips.insert(refusal.split([' ', ';']).find_map(|word| word.parse().ok())?);
+        } else if !path.split('/').any(|part| self.has_ride(part)) {
             return None;
         }
         self.redirects += 1;
         let node = self.nodes[self.redirects % self.nodes.len()];
-        *request.uri_mut() = format!("http://{node}{path}").parse().ok()?;
+        let uri = format!("http://{node}{}", request.uri().path_and_query()?);
+        *request.uri_mut() = uri.parse().ok()?;
         Some(request)
+    }
+
+    /// Notes the booking in a response of the lost region, so that its rider can follow.
+    pub(super) fn note_booking(&mut self, response: &Response<Bytes>) {
+        let ride: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        let booking = ride["booking_id"].as_str().and_then(|id| id.parse::<BookingId>().ok());
+        self.bookings.extend(booking);
+    }
+
+    fn has_ride(&self, id: &str) -> bool {
+        id.parse().is_ok_and(|trip| self.trips.contains(&trip))
+            || id.parse().is_ok_and(|booking| self.bookings.contains(&booking))
     }
 }

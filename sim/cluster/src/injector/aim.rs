@@ -71,11 +71,6 @@ impl FaultInjector {
         if self.active.iter().any(|active| active.what.kind() == Kind::RegionLoss) {
             return Err("no region is in use".into());
         }
-        // Simulated phones cannot follow a trip back to the first region. So nothing may delay
-        // them until they have brought their trips to the next one.
-        if self.returning.is_some() {
-            return Err("the lost region has yet to return".into());
-        }
         if what.kind() == Kind::RegionLoss {
             regions::check_ready_for_loss(targets.city)?;
         }

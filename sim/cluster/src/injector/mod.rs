@@ -168,9 +168,11 @@ impl FaultInjector {
             if !is_poll_due && !polls_each_step {
                 continue;
             }
+            // A run in two regions proves nothing without its loss.
+            let timeout = TIMEOUT * (1 + u32::from(what.kind() == Kind::RegionLoss));
             match self.begin(targets, fault) {
                 Ok(()) => drop(self.waiting.remove(&fault)),
-                Err(why) if now > at + TIMEOUT => self.skip(fault, why),
+                Err(why) if now > at + timeout => self.skip(fault, why),
                 Err(_) => {}
             }
         }

@@ -19,7 +19,7 @@ pub const CANCEL_GRACE: Duration = Duration::from_secs(10);
 pub const RIDE_GRACE: Duration = Duration::from_secs(3);
 /// Additional time after the loss of a region. A rider's app waits this long for a phone to bring
 /// their ride back, before it books again. It can begin to wait only when the next region responds.
-pub const MISSED_RIDE: Duration = Duration::from_secs(12);
+pub const MISSED_RIDE: Duration = Duration::from_secs(19);
 /// Additional time for all nodes to see the same ring. A degraded node takes its cells back only
 /// about ten seconds after its fault.
 pub const RING: Duration = Duration::from_secs(5);

@@ -143,7 +143,8 @@ async fn ride_once(
                     pause = PollInterval::after_cancellation(pause);
                 }
                 let waited_ms = now.since(*missing_since.get_or_insert(now));
-                if !region.has_driver(booking) || waited_ms >= region.restore_timeout_ms() {
+                let timeout_ms = region.restore_timeout_ms() + habits.moves_within_ms;
+                if !region.has_driver(booking) || waited_ms >= timeout_ms {
                     return RideOutcome::Lost;
                 }
                 continue;
