@@ -6,7 +6,6 @@ use crate::support::{
 };
 use futures_util::future::join_all;
 use node::Config;
-use proto::units::Clock;
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -30,10 +29,12 @@ async fn accepted_ride(node: &Client, number: usize) -> Ride {
     node.ride(&rider, &driver, &booking()).await
 }
 
-/// Starts a trip, and returns the time.
-async fn begin(ride: &Ride, clock: &ClockAhead) -> u64 {
+/// Starts a trip, and returns the time in its record. After a burst of commits, that is ahead of
+/// the clock.
+async fn begin(ride: &Ride) -> u64 {
     ride.step(&["start"]).await;
-    clock.wall().0
+    let trip = ride.client.read(&format!("/v1/trips/{}", ride.trip)).await;
+    trip["transitions"].as_array().unwrap().last().unwrap()["at_ms"].as_u64().unwrap()
 }
 
 /// Uploads some of the eleven positions of the straight way, which takes `seconds`. After a jump of
@@ -99,7 +100,7 @@ async fn all_nodes_learn_that_rides_take_three_times_as_long_and_know_it_after_a
         rides.push(accepted_ride(&node, number).await);
     }
     // They start together, so that the time for booking them is no part of their duration.
-    let began = join_all(rides.iter().map(|ride| begin(ride, &clock))).await;
+    let began = join_all(rides.iter().map(begin)).await;
     clock.pass(3 * plain_s);
     // The first ride has no positions, so it is marked, and nothing is learned from it.
     join_all((1..rides.len()).map(|n| upload(&rides[n], began[n], 0..=10, 3 * plain_s))).await;
@@ -150,7 +151,7 @@ async fn all_nodes_learn_that_rides_take_three_times_as_long_and_know_it_after_a
 async fn positions_reach_only_consumers_that_name_their_topic_and_end_with_an_erasure() {
     let (node, clock) = solo_with_clock("").await;
     let ride = accepted_ride(&node, 0).await;
-    let began_ms = begin(&ride, &clock).await;
+    let began_ms = begin(&ride).await;
     clock.pass(300);
     upload(&ride, began_ms, 0..=3, 300).await;
     upload(&ride, began_ms, 4..=10, 300).await;

@@ -9,6 +9,7 @@ pub mod bench;
 pub mod chaos;
 pub mod demo;
 mod events;
+pub mod machine;
 pub mod nodes;
 pub mod report;
 mod scheduler_delay;

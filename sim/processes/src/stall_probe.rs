@@ -2,7 +2,7 @@
 //! seldom to notice each stall, and [`sim_harness::checker::liveness`] must not blame dispatch for
 //! one that the machine has caused.
 
-use crate::bench::machine::CpuTicks;
+use crate::machine::CpuTicks;
 use futures_util::future::try_join_all;
 use sim_harness::clients::client::Client;
 use sim_harness::history::History;

@@ -100,7 +100,8 @@ impl<A: Actor> Context<A> {
         self.stop_when_drained_if(|| self.mail.requests.load(Ordering::Acquire) == 0);
     }
 
-    /// Like [`Self::stop_when_drained`], if `condition` returns true. It runs under the registry's lock.
+    /// Like [`Self::stop_when_drained`], if `condition` returns true. The condition runs under the
+    /// registry's lock.
     pub(crate) fn stop_when_drained_if(&self, condition: impl FnOnce() -> bool) {
         let mut registry = self.mailboxes.registry.write();
         if !self.mail.is_woken.load(Ordering::Acquire) && condition() {

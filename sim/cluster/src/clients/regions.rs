@@ -107,7 +107,8 @@ pub async fn cancel_rides_for_later(city: &City) {
 }
 
 /// Checks that a region which has returned neither continues its old searches nor has sent them on.
-/// Their riders have booked again. Only rides for later go on. `at_end` has the records of the second region.
+/// Their riders have booked again. Only rides for later go on. `at_end` has the records of the
+/// second region.
 pub async fn check_return(city: &City, at_end: &AtEnd) -> Vec<Violation> {
     let machines = city.regions.returned.take();
     if machines.is_empty() {

@@ -1,6 +1,6 @@
 //! Executes the faults of a plan, each at its time, or once the cluster is in the state that it
-//! waits for. Ends each fault, and finally repairs everything. `aim` finds the nodes to hit, `watch`
-//! compares replicas, and `stalls` looks for work that does not go on.
+//! waits for. Ends each fault, and finally repairs everything. `aim` finds the nodes to hit,
+//! `watch` compares replicas, and `stalls` looks for work that does not go on.
 
 mod aim;
 mod stalls;

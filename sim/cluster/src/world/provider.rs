@@ -204,7 +204,9 @@ impl Provider for SimulatedProvider {
     fn find(&self, new: NewIntent) -> BoxFuture<'_, ProviderResult<Option<Intent>>> {
         Box::pin(async move {
             let form = format!("customer={}&limit=100", new.card.customer);
-            let (_, intents) = self.send("GET", "payment_intents", form, None).await?;
+            // A read needs no key. This one tells the emulator which payment a fault disturbs.
+            let key = Some(new.payment.to_string());
+            let (_, intents) = self.send("GET", "payment_intents", form, key).await?;
             let mut all = intents["data"].as_array().into_iter().flatten();
             let found =
                 all.find(|it| it["metadata"]["payment"] == new.payment.to_string().as_str());

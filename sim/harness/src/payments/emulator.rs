@@ -321,7 +321,9 @@ impl Emulator {
             return Some(payment.into_owned());
         }
         let mut parts = request.path.split('/');
-        let id = parts.find(|part| part.starts_with("pi_"))?;
+        let Some(id) = parts.find(|part| part.starts_with("pi_")) else {
+            return request.idempotency_key.clone();
+        };
         self.account.intent(id).ok()?.metadata.get("payment").cloned()
     }
 

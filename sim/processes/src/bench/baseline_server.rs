@@ -2,7 +2,7 @@
 //! comparison.
 
 use super::BenchError;
-use super::machine::Usage;
+use crate::machine::Usage;
 use crate::nodes::ports;
 use crate::nodes::process::KillOnDrop;
 use std::net::SocketAddr;

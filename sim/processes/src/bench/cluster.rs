@@ -2,11 +2,11 @@
 //! searches return no others.
 
 use super::BenchError;
-use super::machine::Usage;
 use super::progress::StepProgress;
 use super::raw_http::RawConnection;
 use crate::bench::raw_http;
 use crate::demo::raise_file_limit;
+use crate::machine::Usage;
 use crate::nodes::process::{Cluster, ClusterError, ClusterSpec};
 use api::client::{Client, RetryPolicy, Token};
 use parking_lot::Mutex;

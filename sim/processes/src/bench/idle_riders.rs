@@ -1,8 +1,8 @@
 //! Ages a cluster: registers riders who have a phone number, and never take a ride.
 
 use super::BenchError;
-use super::machine::WrittenBytes;
 use super::raw_http::{self, RawConnection};
+use crate::machine::WrittenBytes;
 use crate::report::progress::print_status;
 use futures_util::future::try_join_all;
 use serde_json::json;

@@ -12,13 +12,13 @@ use super::connection::{Pacing, Phase};
 use super::load::{
     FLUSH_BYTES, PingProtocol, PingResults, ResourceUsage, RunningLoad, measure_usage,
 };
-use super::machine::Usage;
 use super::output::Measurements;
 use super::redis::Layout;
 use super::series::{Sample, Series};
 use super::traffic::{CITY, Car, CarGroup};
 use super::verify::verify;
 use super::{BenchError, edge};
+use crate::machine::Usage;
 use proto::units::Clock;
 use proto::{DriverId, WallMs};
 use row::Costs;

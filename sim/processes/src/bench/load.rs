@@ -3,10 +3,10 @@
 use super::BenchError;
 use super::connection::{ConnectionResult, Pacing, Phase, Protocol, drive_connection};
 use super::edge::{parse_frame, protocol_error, read_response};
-use super::machine::Usage;
 use super::progress::wait;
 use super::series::Sample;
 use super::traffic::CarGroup;
+use crate::machine::Usage;
 use proto::edge::{Kind, Pinged, put};
 use proto::record::positions::cell::PingCounts;
 use proto::units::Clock;

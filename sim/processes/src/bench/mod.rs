@@ -12,7 +12,7 @@
 //! * `idle_riders`: riders who only make a cluster large.
 //! * `verify`: checks that every driver is found at their last position. `redis`, `raw_http`,
 //!   `baseline_server`: the servers for comparison.
-//! * [`machine`], [`series`], `median`, [`progress`]: figures and their output.
+//! * [`series`], `median`, [`progress`]: figures and their output.
 
 mod baseline_server;
 pub mod city;
@@ -22,7 +22,6 @@ mod edge;
 mod idle_riders;
 pub mod ingest;
 mod load;
-pub mod machine;
 mod median;
 pub mod nearby;
 pub mod output;

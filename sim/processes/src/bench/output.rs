@@ -1,9 +1,9 @@
 //! The output of a benchmark: a table, or JSON with every run.
 
 use super::BenchError;
-use super::machine::Machine;
 use super::median::median;
 use super::series::Series;
+use crate::machine::Machine;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -88,7 +88,7 @@ pub(in crate::clients::driver) async fn serve_trips(
             trips.extend(std::iter::from_fn(|| to_drive.try_recv().ok()));
         }
         me.set_current(None);
-        // If the lost region has returned and served the trip, the next one has not seen the driver.
+        // If the lost region has returned and served the trip, the driver is off duty here.
         if is_of_lost_region && context.region.has_changed() {
             Box::pin(go_on_duty(&context, &me, &mut rng)).await;
         }

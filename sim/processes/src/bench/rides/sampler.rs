@@ -1,6 +1,6 @@
 //! Records figures of the nodes, the machine and the clients in each second.
 
-use crate::bench::machine::{CpuTicks, Usage, WrittenBytes, thread_switches};
+use crate::machine::{CpuTicks, Usage, WrittenBytes, thread_switches};
 use crate::nodes::injector::FaultInjector;
 use crate::stats::Distribution;
 use parking_lot::Mutex;

@@ -3,8 +3,8 @@
 //! Each kind runs alone, after an equally long period without it, whose CPU time is subtracted.
 //! Beside the rides, its cost would be lost in their noise. No request is repeated.
 
-use crate::bench::machine::Usage;
 use crate::bench::{idle_riders, raw_http};
+use crate::machine::Usage;
 use crate::report::progress::print_status;
 use api::LatLng;
 use axum::Router;
