@@ -88,7 +88,7 @@ pub(super) struct Directory {
     identity: String,
     /// True if there is an identity file. Then all other files must be there too.
     has_identity_file: bool,
-    _lock: File,
+    lock: File,
 }
 
 pub(super) fn io_error(doing: &'static str) -> impl FnOnce(std::io::Error) -> StoreError {
@@ -113,6 +113,13 @@ pub(super) fn catch_panic<T>(
     })
 }
 
+impl Drop for Directory {
+    fn drop(&mut self) {
+        // Closing the file is not enough while a child process, between fork and exec, shares it.
+        let _closing_unlocks_too = self.lock.unlock();
+    }
+}
+
 impl Directory {
     /// Creates the directory if necessary, locks it, and refuses that of another owner.
     pub(super) fn lock(path: &Path, wanted: DiskId) -> Result<Self, DirectoryError> {
@@ -129,7 +136,7 @@ impl Directory {
             path: path.to_owned(),
             identity: wanted.to_string(),
             has_identity_file: named,
-            _lock: lock,
+            lock,
         };
         entered.check_owner(found)?;
         Ok(entered)

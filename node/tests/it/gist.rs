@@ -4,7 +4,7 @@
 use crate::support::solo;
 use proto::WallMs;
 use serde_json::{Value, json};
-use testkit::{now_ms, text};
+use testkit::{now_ms, text, until};
 
 #[tokio::test]
 async fn the_ten_requests_of_the_gist_are_accepted() {
@@ -49,6 +49,9 @@ async fn the_ten_requests_of_the_gist_are_accepted() {
             "lat": 12.935, "lng": 77.611, "accuracy_m": 10, "speed_kmh": 35.5, "bearing": 45, "recorded_at": at,
         }] })
     };
+    // After a burst of commits, the log's time leads the clock. Only later positions count.
+    let started_ms = started["transitions"][1]["at_ms"].as_u64().unwrap();
+    until("the clock has passed the start", async || now_ms() > started_ms).await;
     for method in ["POST", "PATCH"] {
         let body = upload(&api::rfc3339(WallMs(now_ms())));
         let received =
