@@ -342,6 +342,7 @@ fn spawn_periodic_tasks(tasks: &mut JoinSet<()>, infra: &Infra, handlers: &Handl
     tasks.spawn(restart_on_panic(env, "takeovers", &reconciler, Reconciler::follow_leadership));
     tasks.spawn(restart_on_panic(env, "leaders", cells, Cells::follow_leaders));
     tasks.spawn(restart_on_panic(env, "live positions", trips, Trips::record_positions));
+    tasks.spawn(restart_on_panic(env, "pickups", trips, Trips::watch_pickups));
     tasks.spawn(restart_on_panic(env, "safety checks", trips, Trips::check_rides));
     tasks.spawn(restart_on_panic(env, "owners of cells", cells, Cells::follow_ring));
     tasks.spawn(restart_on_panic(env, "demand posts", dispatcher, Dispatcher::follow_ring));

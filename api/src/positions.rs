@@ -67,8 +67,18 @@ pub struct DriverFix {
     pub fix: Fix,
 }
 
+/// A driver goes online.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GoOnline {
+    /// True if the app does it by itself, as after a move to another region. That does not make its
+    /// device the source of the driver's positions, because it may lie forgotten at home.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub automatic: bool,
+}
+
 /// The number of positions in a request for each result.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FixCounts {
     /// Positions that were stored.
     pub applied: u32,
@@ -78,6 +88,9 @@ pub struct FixCounts {
     /// Positions that were not stored: invalid, without room in the index, or sent to a node that
     /// did not respond.
     pub refused: u32,
+    /// The error code of a refused position from a tracker app, if it has one: `OTHER_DEVICE`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }
 
 /// Drivers around a point.

@@ -99,6 +99,19 @@ groups:
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomnoticeslost
           action: The log says why a service of the table `channels` fails. Rides are not affected.
 
+      - alert: HansomSmsFailing
+        # An undelivered SMS was first counted as sent. A small firm sends only a few in an hour.
+        expr: >
+          sum by (job, region) (increase(hansom_notices_total{channel="sms",outcome!="sent"}[1h]))
+          > 0.5 * sum by (job, region) (increase(hansom_notices_total{channel="sms",outcome!="undelivered"}[1h]))
+          and sum by (job, region) (increase(hansom_notices_total{channel="sms",outcome!="sent"}[1h])) > 4
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: Most SMS do not arrive
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsmsfailing
+          action: The log has the error code of the SMS service. Tell the desk to phone callers until it is fixed.
+
   - name: hansom-emergencies
     rules:
       - alert: HansomSosDeliveryFails

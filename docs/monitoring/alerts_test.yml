@@ -79,6 +79,8 @@ tests:
       - { series: 'hansom_sos_answer_seconds_bucket{job="hansom",le="+Inf"}', values: 0+100x480 }
       - { series: 'hansom_notices_total{job="hansom",channel="fcm",outcome="sent"}', values: 0+980x480 }
       - { series: 'hansom_notices_total{job="hansom",channel="fcm",outcome="failed"}', values: 0+20x480 }
+      - { series: 'hansom_notices_total{job="hansom",channel="sms",outcome="sent"}', values: 0+10x480 }
+      - { series: 'hansom_notices_total{job="hansom",channel="sms",outcome="undelivered"}', values: 0+1x480 }
       - { series: 'hansom_sink_lag_seconds{job="hansom",instance="a",sink="bus"}', values: 0.2x480 }
       - { series: 'hansom_sink_messages_total{job="hansom",instance="a",sink="bus",outcome="failed"}', values: 0+1x480 }
       - { series: 'hansom_events_held_bytes{job="hansom",instance="a"}', values: 0x480 }
@@ -158,7 +160,8 @@ tests:
       - { series: 'hansom_sos_answer_seconds_bucket{job="hansom",le="5.0"}', values: 0+100x480 }
       - { series: 'hansom_sos_answer_seconds_bucket{job="hansom",le="+Inf"}', values: 0+100x480 }
       - { series: 'hansom_notices_total{job="hansom",channel="fcm",outcome="sent"}', values: 0+900x480 }
-      - { series: 'hansom_notices_total{job="hansom",channel="sms",outcome="failed"}', values: 0+100x480 }
+      - { series: 'hansom_notices_total{job="hansom",channel="sms",outcome="sent"}', values: 0+100x480 }
+      - { series: 'hansom_notices_total{job="hansom",channel="sms",outcome="undelivered"}', values: 0+100x480 }
       - { series: 'hansom_sink_lag_seconds{job="hansom",instance="a",sink="bus"}', values: 400x480 }
       - { series: 'hansom_sink_messages_total{job="hansom",instance="a",sink="bus",outcome="lost"}', values: 0+1x480 }
       - { series: 'hansom_events_held_bytes{job="hansom",instance="a"}', values: 2e8x480 }
@@ -229,6 +232,7 @@ tests:
           - { labels: '{alertname="HansomSearchesPartial"}', value: 1 }
           - { labels: '{alertname="HansomSinkBehind"}', value: 1 }
           - { labels: '{alertname="HansomSinkMissing"}', value: 1 }
+          - { labels: '{alertname="HansomSmsFailing"}', value: 1 }
           - { labels: '{alertname="HansomSocketsNearlyFull"}', value: 1 }
           - { labels: '{alertname="HansomSosDeliveryFails"}', value: 1 }
           - { labels: '{alertname="HansomSosNodesDiffer"}', value: 1 }

@@ -32,12 +32,23 @@ pub enum DeviceStatus {
 
 /// Returns the status of the device that was invited at this time.
 pub fn device_status(logins: &Logins, invited_at: WallMs, generation: Generation) -> DeviceStatus {
-    if logins.devices.iter().any(|device| device.invited_at == invited_at) {
+    if has_device(logins, invited_at) {
         return DeviceStatus::SignedIn;
     }
     let has_successor = logins.devices.iter().any(|device| device.signed_in_at > invited_at);
     let is_superseded = logins.sign_up_link_at > Some(invited_at) || logins.generation > generation;
     if has_successor || is_superseded { DeviceStatus::Removed } else { DeviceStatus::Unknown }
+}
+
+/// Returns true if a driver's car has another device than the one that was invited at this time.
+/// A device that has signed out is in no car.
+pub fn has_other_car_device(logins: &Logins, invited_at: WallMs) -> bool {
+    logins.car_device.is_some_and(|car| car != invited_at && has_device(logins, car))
+}
+
+/// Returns true if the device that was invited at this time is signed in.
+pub fn has_device(logins: &Logins, invited_at: WallMs) -> bool {
+    logins.devices.iter().any(|device| device.invited_at == invited_at)
 }
 
 /// Returns true if the person has ever had an invitation or signed up. Their phone number is then a
@@ -120,6 +131,7 @@ pub fn change(
             push(&mut logins.devices, Login { secret, invited_at, signed_in_at: at }, DEVICES_MAX);
         }
         LoginsChange::SignOut { secret } => logins.devices.retain(|it| it.secret != secret),
+        LoginsChange::UseInCar { invited_at } => logins.car_device = Some(invited_at),
         LoginsChange::LockOut => {
             let min = min_generation.unwrap_or(Generation::at(at));
             raise_generation(logins, logins.generation.next(min));

@@ -182,6 +182,7 @@ pub fn adopt(ours: &mut Trip, theirs: Trip) {
     let old = std::mem::replace(ours, theirs);
     ours.quote.is_accepted &= old.quote.is_accepted || ours.collection == old.collection;
     (ours.meter, ours.live, ours.collection) = (old.meter, old.live, old.collection);
+    ours.pickup_notes = old.pickup_notes;
     if let Some((code, old)) = ours.code.as_mut().zip(old.code) {
         code.wrong = code.wrong.max(old.wrong);
     }
@@ -210,14 +211,22 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
         earnings: Vec::new(),
         allowance_used: AllowanceUsed::default(),
         tipped: Vec::new(),
+        lost_trips: None,
         scheduled: Vec::new(),
         beside: Vec::new(),
         wallet: Wallet::default(),
         ..rider
     };
     booking.offers.retain(|(_, state)| *state == OfferState::Accepted);
-    let trip =
-        Trip { region: trip.id.region(), meter: Meter::default(), live: Meter::default(), ..trip };
+    // These are only in a few copies, which a region of 0.2.0 could then not read.
+    (booking.follows_lost_car, booking.unbilled_ride) = (None, None);
+    let trip = Trip {
+        region: trip.id.region(),
+        meter: Meter::default(),
+        live: Meter::default(),
+        pickup_notes: None,
+        ..trip
+    };
     RideCopy { rider, booking, trip }
 }
 

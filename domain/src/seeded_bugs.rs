@@ -83,6 +83,10 @@ pub enum SeededBug {
     /// A cancellation does not reach a trip's actor that is running, so the driver stays reserved
     /// until that actor has been idle.
     CancelBypassesActor,
+    /// An emergency does not name a car whose trip was cancelled.
+    SosForgetsLostCars,
+    /// The second car earns a no-show fee, although the rider may be in the first.
+    AboardPaysNoShow,
 }
 
 /// The seeded bugs.
@@ -129,6 +133,8 @@ impl SeededBugs {
         ("fence-ignored", SeededBug::FenceIgnored),
         ("lost-wake", SeededBug::LostWake),
         ("cancel-bypasses-actor", SeededBug::CancelBypassesActor),
+        ("sos-forgets-lost-cars", SeededBug::SosForgetsLostCars),
+        ("aboard-pays-no-show", SeededBug::AboardPaysNoShow),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

@@ -27,6 +27,12 @@ impl Firm for NodeFirm {
         cities.map_or(Country::UNKNOWN, |cities| cities.country_at(Scope::All, at))
     }
 
+    fn city_name(&self, at: Point) -> Option<String> {
+        let cities = self.documents.get()?.current().cities();
+        let name = cities.about(cities.at(Scope::All, at)?)?.name;
+        (!name.is_empty()).then(|| name.to_owned())
+    }
+
     fn contact_text(&self, message: &ContactMessage) -> String {
         match self.documents.get().map(Documents::current) {
             Some(current) => contact_text(&current.cities(), &current.texts(), message),

@@ -244,20 +244,27 @@ impl FairRate {
         self.spend(holder, Some(frozen_hash(key.as_bytes())), now)
     }
 
-    fn spend(&mut self, holder: Holder, key: Option<u64>, now: MonoMs) -> Result<(), u32> {
+    /// Returns the result that [`Self::try_spend`] would have, and spends nothing.
+    pub fn check(&mut self, holder: Holder, now: MonoMs) -> Result<(), u32> {
         while let Some(&(at, former, _)) = self.spent.front()
             && now.since(at) >= self.window_ms
         {
             self.shares.remove(former);
             self.spent.pop_front();
         }
+        if self.shares.admits(holder) {
+            return Ok(());
+        }
+        let age_ms = self.spent.front().map_or(0, |(at, ..)| now.since(*at));
+        Err(u32::try_from(self.window_ms - age_ms).unwrap_or(u32::MAX))
+    }
+
+    fn spend(&mut self, holder: Holder, key: Option<u64>, now: MonoMs) -> Result<(), u32> {
+        let admitted = self.check(holder, now);
         if key.is_some() && self.spent.iter().any(|&(_, by, known)| (by, known) == (holder, key)) {
             return Ok(());
         }
-        if !self.shares.admits(holder) {
-            let age_ms = self.spent.front().map_or(0, |(at, ..)| now.since(*at));
-            return Err(u32::try_from(self.window_ms - age_ms).unwrap_or(u32::MAX));
-        }
+        admitted?;
         self.shares.add(holder);
         self.spent.push_back((now, holder, key));
         Ok(())

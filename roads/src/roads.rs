@@ -2,6 +2,7 @@
 //! from many to one, and the line of a drive.
 
 use crate::address::{Address, address};
+use crate::atlas::gazetteer::localities::Localities;
 use crate::atlas::gazetteer::{AddressOrder, Found, FoundKind, Gazetteer};
 use crate::atlas::{Atlas, Tile, ZOOM_MAX};
 use crate::build::{BuildError, network_of};
@@ -56,6 +57,8 @@ pub struct Roads {
     atlas: OnceLock<Atlas>,
     /// Made for the first search.
     gazetteer: OnceLock<Gazetteer>,
+    /// The gazetteer has these too, but an emergency must not wait until it is built.
+    localities: OnceLock<Localities>,
 }
 
 /// Data for Dijkstra's algorithm.
@@ -99,6 +102,7 @@ impl Roads {
             bounds: MapBox { south_west, north_east },
             atlas: OnceLock::new(),
             gazetteer: OnceLock::new(),
+            localities: OnceLock::new(),
             hierarchy,
             network,
         }
@@ -170,6 +174,13 @@ impl Roads {
             Some(Found::new(FoundKind::Street, street, String::new(), at))
         })?;
         Some(self.gazetteer().with_locality(found))
+    }
+
+    /// Returns the town or village of a place.
+    pub fn town(&self, at: Point) -> Option<String> {
+        let localities =
+            self.localities.get_or_init(|| Localities::from_features(&self.network.features));
+        localities.town(at).map(str::to_owned)
     }
 
     /// Returns the street of a place and the next cross streets. `None` if no street near it has a

@@ -416,6 +416,7 @@ mod tests {
             review_reason: None,
             charge_at_ms: None,
             objected: false,
+            objection: None,
             billed_minor: 1_186,
             status: PaymentStatus::Paid,
             reason: None,

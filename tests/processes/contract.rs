@@ -631,6 +631,7 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
     contract.ratings().await;
     contract.stops().await;
     contract.waits().await;
+    contract.another_car().await;
     contract.later().await;
     contract.no_payments().await;
     contract.contacts().await;
@@ -677,6 +678,8 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         .filter(|(_, code)| !payments::CODES_TESTED_ELSEWHERE.contains(&&**code))
         // These clusters have no tokens. `node/tests/it/logins.rs` reaches it.
         .filter(|(_, code)| code != "TOO_MANY_REVOCATIONS")
+        // These clusters have no devices. `node/tests/it/tracker.rs` reaches it.
+        .filter(|(_, code)| code != "OTHER_DEVICE")
         // These clusters send no SMS. `node/tests/it/sign_up.rs` and the browser test `sign-up`
         // reach them.
         .filter(|(endpoint, _)| endpoint != "POST /v1/sign-up/redeem")

@@ -10,7 +10,9 @@ use testkit::{Ride, SQUARE, north_of};
 fn record(response: &Value) -> Value {
     let mut response = response.clone();
     if let Some(fields) = response.as_object_mut() {
-        fields.retain(|name, _| !["current_location", "eta_sec"].contains(&name.as_str()));
+        fields.retain(|name, _| {
+            !["current_location", "car_silent", "eta_sec"].contains(&name.as_str())
+        });
     }
     response
 }

@@ -157,6 +157,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("PUT /v1/trips/{id}/stops", "RDGOP"),
     ("POST /v1/trips/{id}/start", "DGOP"),
     ("POST /v1/trips/{id}/no-show", "DGOP"),
+    ("POST /v1/trips/{id}/another-car", "RGOPS"),
     ("POST /v1/trips/{id}/undeliverable", "DGOP"),
     ("POST /v1/trips/{id}/location", "DGO"),
     ("PATCH /v1/trips/{id}/location", "DGO"),

@@ -6,11 +6,13 @@
 
 use super::{Dispatcher, Message, RELEASE_TIMEOUT};
 use crate::penalties::penalise_rider;
+use domain::rides::trip::pickup;
+use proto::BookingId;
 use proto::code::{Code, Refusal};
-use proto::record::command::Command;
-use proto::record::{Attempt, Booking, Initiator, Key, Trip, TripState};
+use proto::machine::Level;
+use proto::record::command::{CarLocation, Command};
+use proto::record::{Attempt, Booking, Initiator, Key, Trip};
 use proto::rpc::{CancelBooking, SearchAgain};
-use proto::{BookingId, Point};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -29,11 +31,23 @@ impl Dispatcher {
         }
         let attempts =
             if booking.state.is_searching() { self.current_attempts(id).await } else { Vec::new() };
-        let car = self.locate_waiting_car(&booking).await;
+        let trip = booking.trip.and_then(|id| self.store.read_local::<Trip>(Key::Trip(id)));
+        let CarLocation { at: car, is_silent, .. } = match trip {
+            Some(trip) => self.locate_for_cancellation(&trip).await,
+            None => CarLocation::default(),
+        };
         let region = self.env.region;
         let by = if rider.is_some() { Initiator::Rider } else { Initiator::System };
-        let command =
-            Command::CancelBooking { booking: id, by, reason, attempts, car, region, staff };
+        let command = Command::CancelBooking {
+            booking: id,
+            by,
+            reason,
+            attempts,
+            car,
+            region,
+            staff,
+            is_silent,
+        };
         let cancelled: Booking = self.store.propose(idempotency, command).await?;
         if rider.is_some() {
             penalise_rider(&self.env, &self.store, id);
@@ -51,12 +65,17 @@ impl Dispatcher {
         }
     }
 
-    /// Returns where the car of a booking is, if its driver says that they wait at the pickup.
-    async fn locate_waiting_car(&self, booking: &Booking) -> Option<Point> {
-        let trip = self.store.read_local::<Trip>(Key::Trip(booking.trip?));
-        let trip = trip.filter(|trip| trip.state == TripState::Arrived)?;
-        let seen = self.offers.peers.last_position(trip.driver).await?;
-        Some(self.waiting_cars.position(&trip, seen))
+    /// Looks up the car of a trip, because the fee for a cancellation depends on it.
+    pub(crate) async fn locate_for_cancellation(&self, trip: &Trip) -> CarLocation {
+        if !pickup::is_before_start(trip) {
+            return CarLocation::default();
+        }
+        let seen = self.offers.peers.last_position(trip.driver).await;
+        CarLocation {
+            at: seen.map(|seen| self.waiting_cars.position(trip, seen)),
+            is_silent: ((self.env.level)() >= Level::THIRD).then_some(seen.is_none()),
+            ..CarLocation::default()
+        }
     }
 
     /// Replaces a booking that has found no driver, and returns the new one.

@@ -20,6 +20,7 @@ use domain::matching::dispatch::{
 use domain::matching::empty_nodes::{EmptyNodes, SearchKey};
 use domain::matching::reassign::Sighting;
 use domain::policy::Policy;
+use domain::rides::trip::pickup::AT_PICKUP_M;
 use futures_util::future::join;
 use parking_lot::Mutex;
 use proto::record::matching::explain::SearchedNode;
@@ -35,9 +36,6 @@ use std::sync::Arc;
 /// Number of drivers in a search for a better one: those next to the pickup, some of whom were
 /// asked before.
 const REASSIGN_CANDIDATES: u16 = 16;
-
-/// A car that stands this near to a pickup has arrived, in straight metres.
-const AT_PICKUP_M: u32 = 100;
 
 /// Number of drivers in the first search for a quote. Only the best one counts.
 const QUOTE_CANDIDATES: u16 = 8;
@@ -182,7 +180,7 @@ impl Matcher {
         let pickup = booking.pickup.point;
         let drive_ms = car.map(|car| {
             // A car that stands just past the pin on a one-way street need not drive round.
-            let waits = car.course.is_none() && distance_m(car.point, pickup) <= AT_PICKUP_M;
+            let waits = distance_m(car.point, pickup) <= AT_PICKUP_M;
             if waits { 0 } else { eta.to_one(&policy, &[car], pickup)[0] }
         });
         Some(Sighting { drive_ms, is_on_earlier_trip: !has_ended.ok()? })

@@ -13,6 +13,8 @@ mod reassign;
 mod release;
 mod waiting_cars;
 
+pub(crate) use reassign::is_abandoned;
+
 use crate::deps::{CityPredicate, Explanations};
 use crate::env::Env;
 use crate::infra::Infra;

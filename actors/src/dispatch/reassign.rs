@@ -1,9 +1,9 @@
 //! The reassign actor, for a booking whose driver is on the way. It carries out what the core
 //! decides about a better driver.
 //!
-//! It runs until the driver arrives. Most drivers are near and punctual, so their bookings never
-//! get this actor: the resync starts it only when they are overdue. Its state is soft,
-//! except for the offer in progress, which the record contains.
+//! It runs until the car reaches the pickup. Most drivers are near and punctual, so their bookings
+//! never get this actor: the resync starts it only when they are overdue. Its state is soft, except
+//! for the offer in progress, which the record contains.
 //!
 //! # Not done
 //! * With a new leader of its partition, a driver who has stalled gets their whole patience again.
@@ -25,7 +25,7 @@ use domain::policy::Policy;
 use domain::rides::booking::{accepted_offer, pending, reassign, schedule};
 use ledger::Partitions;
 use proto::record::command::Command;
-use proto::record::{Booking, Key, Trip, TripState};
+use proto::record::{Booking, Key, Trip};
 use proto::{BookingId, GroupId, TripId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,7 +65,7 @@ impl Actor for ReassignActor {
         // A trip also moves on when the driver who was asked takes the booking, and `Kept` would
         // release that driver. So the booking is read second, and must still name the trip.
         let trip = self.running.as_ref().and_then(|it| self.store.read_live(Key::Trip(it.trip)));
-        let has_moved_on = trip.is_none_or(|trip: Trip| trip.state != TripState::Assigned);
+        let has_moved_on = trip.is_none_or(|trip: Trip| !reassign::is_on_the_way(&trip));
         let Some(booking) = self.store.read_live::<Booking>(Key::Booking(self.id)) else {
             self.running = None;
             ctx.stop_when_drained();
@@ -233,7 +233,7 @@ impl ReassignActor {
 
 /// Returns true if the rider of an assigned trip may have left long ago, so that another car would
 /// drive in vain. A trip from a restored backup may even have been driven.
-fn is_abandoned(env: &Env, trip: &Trip) -> bool {
+pub(crate) fn is_abandoned(env: &Env, trip: &Trip) -> bool {
     env.clock.wall().since(trip.spec.pickup_by) > env.policy.load().desk_ttl_ms.into()
         || (env.recovered_at)().is_some_and(|at| trip.id.created_at() < at)
 }
@@ -251,7 +251,7 @@ fn needs_watch(store: &Store, trip: &Trip) -> bool {
     // A driver next door is overdue as soon as they have read the offer.
     let has_had_time = now.since(trip.id.created_at()) >= book.reassign_rest_ms.into();
     let is_overdue = due_in_ms == 0 && has_had_time;
-    trip.state == TripState::Assigned
+    reassign::is_on_the_way(trip)
         && (is_overdue || may_gain && trip.pickup_at.is_none())
         && !is_abandoned(env, trip)
         && store.read_live(Key::Booking(trip.booking)).is_some_and(may_replace)

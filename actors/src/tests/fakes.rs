@@ -47,6 +47,8 @@ pub(super) struct Fakes {
     /// The number of log entries.
     pub(super) proposals: AtomicU64,
     pub(super) progress_reports: AtomicU64,
+    /// The names of the commands in the log.
+    pub(super) commands: Mutex<Vec<&'static str>>,
     /// The response of another node to the next search.
     pub(super) found_by_peer: Mutex<Option<Found>>,
     /// The name of a command whose next proposer gives up after a second, and which is committed
@@ -77,6 +79,7 @@ impl Fakes {
             charges: AtomicU64::new(0),
             proposals: AtomicU64::new(0),
             progress_reports: AtomicU64::new(0),
+            commands: Mutex::default(),
             found_by_peer: Mutex::default(),
             next_late_commit: Mutex::default(),
             loses_wakes: AtomicBool::new(false),
@@ -126,6 +129,7 @@ impl Ledger for Fakes {
         command: Vec<u8>,
     ) -> BoxFuture<'_, Result<Committed, Refused>> {
         let name = proto::codec::decode::<Proposal>(&command).unwrap().command.name();
+        self.commands.lock().push(name);
         if self.next_late_commit.lock().take_if(|late| *late == name).is_none() {
             return ok(self.apply(group, &command));
         }

@@ -2,6 +2,7 @@
 //! frees the driver, and retries until that succeeds.
 
 mod live_positions;
+mod pickups;
 mod progress;
 mod safety;
 pub(crate) mod samples;
@@ -24,6 +25,7 @@ use domain::seeded_bugs::SeededBug;
 use ledger::Partitions;
 use live_positions::ActiveTrips;
 use parking_lot::Mutex;
+use pickups::Pickups;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::rides::itinerary::Progress;
@@ -182,6 +184,7 @@ pub(crate) struct Trips {
     trail_permits: Semaphore,
     checks: Checks,
     live: ActiveTrips,
+    pickups: Pickups,
     /// The progress that was last sent to each driver's partition.
     reported: Mutex<BTreeMap<TripId, Progress>>,
     pub(crate) samples: Arc<Samples>,
@@ -220,6 +223,7 @@ impl Trips {
             trail_permits: Semaphore::new(IN_FLIGHT_MAX / 4),
             checks: Checks::default(),
             live: ActiveTrips::default(),
+            pickups: Pickups::default(),
             reported: Mutex::default(),
             samples,
             env: infra.env.clone(),
@@ -236,6 +240,7 @@ impl Trips {
         if self.live.update(trip) {
             on_repair.iter().for_each(|report| report());
         }
+        self.pickups.update(trip);
         self.report_progress(trip);
         if self.env.seeded_bugs.has(SeededBug::CancelBypassesActor)
             && trip.state == TripState::Cancelled
@@ -260,6 +265,7 @@ impl Trips {
     pub(crate) fn remove_where(&self, matches: impl Fn(&TripId) -> bool) {
         self.live.remove_where(|trip| matches(&trip));
         self.reported.lock().retain(|trip, _| !matches(trip));
+        self.pickups.remove_where(&matches);
         self.checks.remove_where(matches);
     }
 }

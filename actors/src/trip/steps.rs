@@ -60,7 +60,7 @@ impl Trips {
     ) -> Result<CarLocation, Refusal> {
         let unknown = CarLocation { report, ..CarLocation::default() };
         let begins = matches!(step, TripStep::Arrive | TripStep::Start { .. });
-        let cancels = matches!(step, TripStep::Cancel { .. });
+        let cancels = matches!(step, TripStep::Cancel { .. } | TripStep::AnotherCar);
         let has_place =
             matches!(step, TripStep::Reach { .. } | TripStep::NoShow | TripStep::Undeliverable);
         if !begins && !cancels && !has_place {
@@ -71,13 +71,15 @@ impl Trips {
             Some(trip) => trip,
             None => self.store.trip(id).await?,
         };
+        if cancels {
+            return Ok(self.dispatcher.locate_for_cancellation(&trip).await);
+        }
         let is_clear = begins
             && (trip.state != TripState::Assigned
                 || self.peers.has_earlier_trip_ended(&trip).await?);
         let may_charge = matches!(step, TripStep::Start { .. })
             && domain::rides::trip::waiting::is_past_free_time(&trip, self.env.clock.wall());
-        let needs_car = has_place || may_charge || cancels && trip.state == TripState::Arrived;
-        let needs_car = needs_car || backdating::needs_last_position(step, report);
+        let needs_car = has_place || may_charge || backdating::needs_last_position(step, report);
         let seen = if needs_car { last_position(&self.peers, &trip).await } else { None };
         let at = seen.map(|seen| self.dispatcher.waiting_cars.position(&trip, seen));
         let seen_at = seen.map(|seen| seen.pinged_at);
@@ -89,12 +91,7 @@ impl Trips {
         let trip = self.store.trip(id).await?;
         let booking =
             self.store.read_or_refuse(Key::Booking(trip.booking), Code::BookingNotFound).await?;
-        let car = if trip.state == TripState::Arrived {
-            let seen = last_position(&self.peers, &trip).await;
-            seen.map(|seen| self.dispatcher.waiting_cars.position(&trip, seen))
-        } else {
-            None
-        };
+        let car = self.dispatcher.locate_for_cancellation(&trip).await;
         let stamp = Stamp { at: self.env.clock.wall(), region: self.env.region };
         Ok(domain::rides::trip::cancellation_fee(trip, &booking, car, stamp)?)
     }
@@ -140,7 +137,8 @@ pub(super) fn step_command(
 ) -> Box<Command> {
     let StepInitiator { by, driver, rider, car } = initiator;
     let driver_cancels = matches!(step, TripStep::Cancel { .. }) && by == Initiator::Driver;
-    let rebook = (driver_cancels || step == TripStep::Replace).then(|| env.booking_id(trip.slot()));
+    let replaces = driver_cancels || matches!(step, TripStep::Replace | TripStep::AnotherCar);
+    let rebook = replaces.then(|| env.booking_id(trip.slot()));
     let region = env.region;
     Box::new(Command::StepTrip { trip, step, by, driver, rider, rebook, car, region, staff })
 }

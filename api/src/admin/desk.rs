@@ -2,6 +2,7 @@
 
 use crate::payments::PaymentStatus;
 use crate::place::Place;
+use crate::rides::booking::UnbilledRide;
 use crate::schema::api_enum;
 use crate::text;
 use proto::ids::{BookingId, DriverId, RiderId, TripId};
@@ -88,6 +89,9 @@ pub struct LiveJob {
     /// their car.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sms_failed: bool,
+    /// A ride that the office must settle. The job then stays for two hours.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unbilled_ride: Option<UnbilledRide>,
     /// The rider's own reference, such as the number of a room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
@@ -145,6 +149,16 @@ pub struct JobCar {
     pub driver_id: DriverId,
     /// The driver's name.
     pub driver_name: String,
+    /// The age of the car's position, in seconds. Absent if it has none, and after the trip.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position_age_sec: Option<u64>,
+    /// True if the car of a trip under way has sent no position for a minute.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub silent: bool,
+    /// True if the car has reached the pickup and is now elsewhere, although the trip has not
+    /// started. The passenger may be aboard.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub left_without_start: bool,
     /// The number plate. Empty if the driver has none on record.
     pub plate: String,
     /// The car's call sign, if it has one.

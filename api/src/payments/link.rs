@@ -1,7 +1,7 @@
 //! Payment links, with which a payer pays a waiting bill or objects to it, without signing in.
 
 use super::reports::Seller;
-use super::{Card, PaymentFailure, PaymentStatus, ReviewReason};
+use super::{PaymentFailure, PaymentStatus, ReviewReason};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -33,7 +33,7 @@ pub struct LinkedBill {
     pub payment_method: String,
     /// The card of the booking, or of the last attempt. A card that the payer has saved since is
     /// charged in its place.
-    pub card: Option<Card>,
+    pub card: Option<CardBrand>,
     /// The bank's page, if the payer must confirm an attempt that began with a `return_url`.
     pub redirect_url: Option<String>,
     /// When the trip ended, in milliseconds since 1970.
@@ -54,4 +54,12 @@ pub struct LinkedBill {
     pub is_fee: bool,
     /// The firm that sends the bill, if the city names one.
     pub seller: Option<Seller>,
+}
+
+/// What a payment link shows of a card. The link goes to a phone number, and the card's last digits
+/// keep that number's next holder out of the account.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct CardBrand {
+    /// Such as `visa`.
+    pub brand: String,
 }

@@ -78,6 +78,9 @@ pub struct Payment {
     /// decide.
     #[serde(default)]
     pub objected: bool,
+    /// The reason that the payer gave for an objection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objection: Option<String>,
     /// The amount to pay, tax included. It is less than `billed_minor` if the office has reduced
     /// the bill.
     pub total_minor: u64,
@@ -108,6 +111,15 @@ pub struct Payment {
     /// `client_secret` if the attempt began with a `return_url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redirect_url: Option<String>,
+}
+
+/// An objection to a bill.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewObjection {
+    /// What is wrong with the bill, for the office.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<crate::input::Note>,
 }
 
 /// The office's decision about a waiting or failed bill.

@@ -354,6 +354,9 @@ pub struct Booking {
     /// The booking that replaces this one.
     #[serde(default, with = "text::maybe")]
     pub replaced_by: Option<BookingId>,
+    /// A ride that the office must settle. Only staff see it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unbilled_ride: Option<UnbilledRide>,
     /// The search attempts and their results, oldest first.
     pub dispatch_attempts: Vec<Attempt>,
     /// All offers that were made to drivers.
@@ -536,4 +539,17 @@ pub struct PriceAuthor {
     pub staff: String,
     /// When they did, in milliseconds since 1970.
     pub at_ms: u64,
+}
+
+/// A ride that its driver started without a network, while its trip was being cancelled. It has no
+/// bill.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UnbilledRide {
+    /// The cancelled trip.
+    #[serde(with = "text")]
+    pub trip_id: TripId,
+    /// The car's call sign, or else its plate.
+    pub car: String,
+    /// When the driver's first late step arrived, in milliseconds since 1970.
+    pub reported_at_ms: u64,
 }

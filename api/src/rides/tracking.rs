@@ -64,6 +64,9 @@ pub struct Tracking {
     /// The time since the car's last ping, or in an emergency since the position was measured, in
     /// seconds.
     pub position_age_sec: Option<u64>,
+    /// True if the car of a ride has sent no position for a minute.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub car_silent: bool,
     /// The radius of uncertainty of a caller's position, in metres, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position_accuracy_m: Option<u16>,
@@ -112,6 +115,7 @@ impl Tracking {
             stops: Vec::new(),
             position: None,
             position_age_sec: None,
+            car_silent: false,
             position_accuracy_m: None,
             route: Vec::new(),
             caller: None,

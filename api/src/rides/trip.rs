@@ -255,8 +255,22 @@ pub struct Trip {
     /// serves other riders.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_location: Option<LastPosition>,
-    /// Estimated time from there to the next place of this trip, in seconds: the pickup, a stop on
-    /// the way, or the destination. It includes the stops of other trips that come first.
+    /// True if the car has sent no position for a minute, so that there is no estimate. The
+    /// driver's phone may be dead, or only showing another app. Streams and the responses to steps
+    /// do not have it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub car_silent: bool,
+    /// Until the start: when the driver has promised to be at the pickup, in milliseconds since
+    /// 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promised_at_ms: Option<u64>,
+    /// True if this car replaces one that had reached the pickup or was overdue. The rider may be
+    /// in that one, so neither a no-show nor a cancellation costs a fee.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_lost_car: bool,
+    /// Estimated time from `current_location` to the next place of this trip, in seconds: the
+    /// pickup, a stop on the way, or the destination. It includes the stops of other trips that
+    /// come first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eta_sec: Option<u32>,
     /// Distance with the rider aboard so far, in metres, from the uploaded trail or live positions.

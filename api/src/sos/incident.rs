@@ -236,6 +236,9 @@ pub struct IncidentAddress {
     /// The streets that cross it at both ends of the block; none, one or two.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub between: Vec<String>,
+    /// The nearest town or village of the map, or else the name of the firm's city.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub town: Option<String>,
     /// The plus code, an area of 3 m by 3 m. Maps find it.
     pub plus_code: String,
 }

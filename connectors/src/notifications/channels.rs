@@ -250,6 +250,15 @@ impl Channels {
         self.adapters.load().of(tenant, Service::Sms).sms.as_ref().map(call)
     }
 
+    /// Waits until the service reports what became of an SMS that it has accepted, for five minutes
+    /// at most. Returns the reason if it was not delivered, as to a landline. For other
+    /// notifications, it returns `None` at once.
+    pub async fn undelivered(&self, tenant: Option<&str>, sent: Delivered) -> Option<Failed> {
+        let Delivered::Queued(id) = sent else { return None };
+        let adapters = self.adapters.load_full();
+        adapters.of(tenant, Service::Sms).sms.as_ref()?.undelivered(id).await
+    }
+
     /// Returns the calling code that numbers without one get, such as 351.
     pub fn calling_code(&self, tenant: Option<&str>) -> Option<u16> {
         self.with_sms(tenant, |sms| sms.default_calling_code)?

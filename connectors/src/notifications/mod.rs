@@ -26,7 +26,7 @@ pub use device::{BadDevice, checked_device};
 pub use inbound::InboundSms;
 pub use mail::SmtpError;
 pub use settings::{BadChannels, ChannelSettings};
-pub use sms::with_gsm_punctuation;
+pub use sms::{MessageId, with_gsm_punctuation};
 pub use web_push::new_vapid_keys;
 
 use futures_util::future::BoxFuture;
@@ -59,6 +59,8 @@ pub trait Channel: Send + Sync {
 pub enum Delivered {
     /// The service has taken it. Nobody knows whether the recipient sees it.
     Sent,
+    /// The SMS service has queued it under this id. [`Channels::undelivered`] waits for the result.
+    Queued(MessageId),
     /// The recipient has taken over.
     Confirmed,
 }

@@ -7,7 +7,7 @@
 use super::inbound::{Form, InboundSms};
 use super::settings::{SmsBookings, SmsSettings, address};
 use super::{Budget, Delivered, Failed, Notification, http};
-use crate::http_client::ServiceClient;
+use crate::http_client::{Response, ServiceClient};
 use crate::notifications::phone_numbers::{InternationalNumber, is_calling_code};
 use crate::secret::Secret;
 use governor::Quota;
@@ -24,6 +24,8 @@ use reqwest::{Client, Url};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
 
 const URL: &str = "https://api.twilio.com";
 /// The longest time that the service may keep an SMS, in seconds.
@@ -48,6 +50,29 @@ const SIGN_UPS_PER_ADDRESS: usize = 10;
 /// The longest pause after `Retry-After`. Messages about emergencies wait for it too.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 
+/// The pauses before each read of a message's status. A landline or a block is mostly reported
+/// within seconds. A phone that is switched off fails only when the message expires.
+const STATUS_POLL_DELAYS: [Duration; 5] = [
+    Duration::from_secs(1),
+    Duration::from_secs(2),
+    Duration::from_secs(10),
+    Duration::from_secs(55),
+    Duration::from_secs(240),
+];
+/// Maximum number of messages whose status is being read. The default budgets allow far fewer.
+const STATUS_WATCHES_MAX: usize = 4_096;
+
+/// The service's id of a message: two letters and 32 hexadecimal digits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MessageId([u8; 34]);
+
+impl MessageId {
+    fn parse(text: &str) -> Option<Self> {
+        let bytes: [u8; 34] = text.as_bytes().try_into().ok()?;
+        bytes.iter().all(u8::is_ascii_alphanumeric).then_some(Self(bytes))
+    }
+}
+
 /// Replaces typographic signs by those of the GSM alphabet (3GPP TS 23.038). A single other
 /// character makes a whole SMS UCS-2, in which a part holds 67 characters instead of 153. Letters
 /// stay, because names must be right.
@@ -68,6 +93,8 @@ pub(super) struct Sms {
     url: Url,
     client: Client,
     caller: ServiceClient,
+    /// A client of its own, so that a `Retry-After` for a read pauses no message.
+    status_reader: ServiceClient,
     account: String,
     auth_token: Secret,
     from: String,
@@ -82,6 +109,7 @@ pub(super) struct Sms {
     claimed_contacts: Mutex<FairRate>,
     /// `None` if riders cannot sign up.
     sign_ups: Option<(Mutex<FairRate>, Limiter<String>)>,
+    status_watches: Semaphore,
     clock: Arc<dyn Clock>,
     /// The URL of the webhook, and the centre of the city, if riders can book by SMS.
     bookings: Option<(String, Point)>,
@@ -127,6 +155,7 @@ impl Sms {
             client: http::client(&url, |client| client)?,
             url,
             caller: ServiceClient::new(http::RESPONSE_MAX, RETRY_AFTER_MAX),
+            status_reader: ServiceClient::new(http::RESPONSE_MAX, RETRY_AFTER_MAX),
             account,
             auth_token: Secret::new(auth_token),
             from,
@@ -139,6 +168,7 @@ impl Sms {
             bills: hourly(settings.per_hour.unwrap_or(PER_HOUR), 1),
             stored_contacts: hourly(contacts, EMERGENCY_CONTACTS_MAX),
             claimed_contacts: hourly(contacts, EMERGENCY_CONTACTS_MAX),
+            status_watches: Semaphore::new(STATUS_WATCHES_MAX),
             clock: Arc::clone(clock),
         })
     }
@@ -163,13 +193,14 @@ impl Sms {
             )
         })?;
         let detail = "too many links were requested; try again later, or call the office";
-        // The number comes first, or its refused requests would use up the budget of all.
+        let too_many =
+            |ms| Refusal { retry_after_ms: Some(ms), ..Refusal::new(Code::RateLimited, detail) };
+        // A refused request spends neither budget. Otherwise one address could block any number,
+        // and requests for one number could use up the budget of all.
+        let (mut by_address, now) = (by_address.lock(), self.clock.mono());
+        by_address.check(source, now).map_err(too_many)?;
         by_number.admit_one(&to.to_string(), detail)?;
-        let spent = by_address.lock().try_spend(source, self.clock.mono());
-        spent.map_err(|ms| Refusal {
-            retry_after_ms: Some(ms),
-            ..Refusal::new(Code::RateLimited, detail)
-        })?;
+        by_address.try_spend(source, now).map_err(too_many)?;
         Ok(to)
     }
 
@@ -275,11 +306,38 @@ impl Sms {
             request.basic_auth(account, Some(&auth_token.0)).header(http::KEY_HEADER, key);
         let response = self.caller.call(request.form(&form)).await?;
         if http::is_accepted(&response) {
-            return Ok(Delivered::Sent);
+            let id = response.json["sid"].as_str().and_then(MessageId::parse);
+            return Ok(id.map_or(Delivered::Sent, Delivered::Queued));
         }
         // The message of the service repeats the phone number, but the code does not.
         let code = response.json["code"].as_u64().map(|code| format!("code {code}"));
         Err(http::failure(&response, &code.unwrap_or_default()))
+    }
+
+    /// Reads the status of a message until it is final, and returns why it was not delivered.
+    /// `None` if it was, or if that is still unknown after five minutes.
+    pub(super) async fn undelivered(&self, id: MessageId) -> Option<Failed> {
+        let _watch = self.status_watches.try_acquire().ok()?;
+        let Self { account, auth_token, .. } = self;
+        let base = self.url.as_str().trim_end_matches('/');
+        let id = String::from_utf8_lossy(&id.0);
+        let path = api::url_path!("/2010-04-01/Accounts/{}/Messages/{}.json", account, id);
+        for delay in STATUS_POLL_DELAYS {
+            sleep(delay).await;
+            let request = self.client.get(format!("{base}{path}"));
+            let read =
+                self.status_reader.call(request.basic_auth(account, Some(&auth_token.0))).await;
+            let Ok(Response { json, .. }) = read else { continue };
+            match json["status"].as_str() {
+                Some("delivered" | "read") => return None,
+                Some(status @ ("undelivered" | "failed" | "canceled")) => {
+                    let code = json["error_code"].as_u64().map(|code| format!(", code {code}"));
+                    return Some(Failed::Refused(format!("{status}{}", code.unwrap_or_default())));
+                }
+                _ => {}
+            }
+        }
+        None
     }
 }
 

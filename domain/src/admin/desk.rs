@@ -18,6 +18,8 @@ pub(crate) const LOOKAHEAD_MS: u64 = 24 * 60 * 60 * 1_000;
 /// How much a job needs a dispatcher. The lowest value is the most urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
+    /// It has ended, but a driver reported at this time that they had driven it without a bill.
+    Unbilled(WallMs),
     /// It has no car, and has searched since this time.
     Searching(WallMs),
     /// Its search ended without a car at this time, and a passenger may still be waiting.
@@ -40,6 +42,9 @@ pub fn order(job: &DeskJob) -> (Urgency, BookingId) {
 pub(crate) fn urgency(booking: &Booking, trip: Option<&Trip>) -> Urgency {
     let at = changed_at(booking, trip);
     let is_aboard = |trip: &Trip| matches!(trip.state, TripState::InProgress | TripState::Paused);
+    if let Some(ride) = booking.unbilled_ride.as_ref().filter(|_| booking.state.is_over()) {
+        return Urgency::Unbilled(ride.reported_at);
+    }
     match booking.state {
         BookingState::Open | BookingState::Offering => Urgency::Searching(at),
         BookingState::Expired => Urgency::Expired(Reverse(at)),
@@ -115,7 +120,8 @@ pub(crate) fn is_job(query: JobQuery, booking: &Booking, now: WallMs) -> bool {
         return false;
     }
     if booking.state.is_over() {
-        return booking.replaced_by.is_none() && now.since(booking.updated_at) < ARCHIVE_AFTER_MS;
+        let is_recent = now.since(booking.updated_at) < ARCHIVE_AFTER_MS;
+        return booking.replaced_by.is_none() && is_recent || booking.unbilled_ride.is_some();
     }
     let is_near = |pickup_at: WallMs| pickup_at <= now.plus_ms(LOOKAHEAD_MS);
     booking.state != BookingState::Scheduled || booking.pickup_at().is_none_or(is_near)

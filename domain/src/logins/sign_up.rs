@@ -1,14 +1,15 @@
 //! Decides which record a person gets who signs up with a phone number.
 //!
 //! The link in the SMS proves the number, but numbers get new holders, and couples share them. So
-//! the first name, and the last four digits of a saved card, identify the person.
+//! the first name and the last four digits of a saved card identify the person. Without a card, it
+//! takes the whole name.
 
 use super::was_invited;
 use crate::payments::wallet;
 use proto::record::logins::{Generation, Logins};
 use proto::record::people::party::is_banned;
 use proto::record::{Phone, Rider};
-use proto::{BookingId, MonoMs, RiderId, WallMs};
+use proto::{BookingId, MonoMs, RiderId, Scope, WallMs};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 const FAILED_ATTEMPTS_MAX: usize = 5;
@@ -19,8 +20,10 @@ const RECENT_USE_MS: u64 = 30 * DAY_MS;
 /// The first word of a name such as "Caller 0199", which the desk gives to an unknown caller.
 const PLACEHOLDER_NAME: &str = "caller";
 /// Words that the desk may have put before a name. Anybody could guess them.
-const TITLES: [&str; 12] =
-    ["mr", "mrs", "ms", "miss", "mx", "dr", "dra", "sr", "sra", "dona", "shri", "smt"];
+const TITLES: [&str; 18] = [
+    "mr", "mrs", "ms", "miss", "mx", "dr", "prof", "dra", "sr", "sra", "dona", "shri", "smt",
+    "herr", "frau", "mme", "mlle", "sig",
+];
 
 /// What a person says about themselves.
 #[derive(Clone, Copy)]
@@ -54,18 +57,19 @@ pub enum Choice {
 /// The failed sign-ups of the last day at one node, the oldest first. Each number in it has needed
 /// an SMS, so the budget for those bounds its length.
 #[derive(Debug, Default)]
-pub struct FailedAttempts(Vec<(MonoMs, Phone)>);
+pub struct FailedAttempts(Vec<(MonoMs, Scope, Phone)>);
 
 impl FailedAttempts {
-    /// Counts a choice that rules out a guess. After five of those for a number, it replaces every
-    /// choice, so that a right guess looks like a wrong one.
-    pub fn limit(&mut self, number: &Phone, choice: Choice, now: MonoMs) -> Choice {
-        self.0.retain(|(at, _)| now.since(*at) < DAY_MS);
-        if self.0.iter().filter(|(_, failed)| failed == number).count() >= FAILED_ATTEMPTS_MAX {
+    /// Counts a choice that rules out a guess. After five of those for a number at one tenant,
+    /// it replaces every choice, so that a right guess looks like a wrong one.
+    pub fn limit(&mut self, scope: Scope, number: &Phone, choice: Choice, now: MonoMs) -> Choice {
+        self.0.retain(|(at, ..)| now.since(*at) < DAY_MS);
+        let failed = self.0.iter().filter(|(_, tenant, it)| (*tenant, it) == (scope, number));
+        if failed.count() >= FAILED_ATTEMPTS_MAX {
             return Choice::ReferToOffice;
         }
         if matches!(choice, Choice::WrongDigits | Choice::WrongName | Choice::ReferToOffice) {
-            self.0.push((now, number.clone()));
+            self.0.push((now, scope, number.clone()));
         }
         choice
     }
@@ -88,8 +92,7 @@ pub fn choose_rider(known: &[(Rider, Logins)], answers: Answers<'_>, now: WallMs
     };
 
     let openable = records.iter().filter(|it| !it.needs_invitation());
-    let mut namesakes =
-        openable.clone().filter(|it| is_same_first_name(&it.rider.name, answers.name));
+    let mut namesakes = openable.clone().filter(|it| !answers.is_new && it.has_name(answers.name));
     if let Some(best) = namesakes.clone().next() {
         if best.last4().is_none() {
             return open(best, Choice::Open);
@@ -97,7 +100,6 @@ pub fn choose_rider(known: &[(Rider, Logins)], answers: Answers<'_>, now: WallMs
         let given = answers.card_last4;
         match namesakes.find(|it| given.is_some() && it.last4() == given) {
             Some(owner) => return open(owner, Choice::Open),
-            None if answers.is_new => {}
             None if given.is_some() => return Choice::WrongDigits,
             None => return Choice::AskForDigits,
         }
@@ -113,18 +115,36 @@ pub fn choose_rider(known: &[(Rider, Logins)], answers: Answers<'_>, now: WallMs
     }
 }
 
-/// Compares the first words of two names, ignoring case, accents, titles and initials.
-fn is_same_first_name(stored: &str, entered: &str) -> bool {
-    let first_word = |name: &str| {
-        let words = name.split(|c: char| c.is_whitespace() || c == '-');
-        let mut folded = words.map(|word| {
+/// The words of a name, in Latin lower case and without titles and initials.
+struct Name {
+    words: Vec<String>,
+    has_title: bool,
+}
+
+impl Name {
+    fn parse(name: &str) -> Self {
+        let folded = name.split(|c: char| c.is_whitespace() || c == '-').map(|word| {
             let latin = deunicode::deunicode_with_tofu(word, "").to_ascii_lowercase();
             latin.replace(|c: char| !c.is_ascii_alphanumeric(), "")
         });
-        folded.find(|word| word.len() > 1 && !TITLES.contains(&word.as_str()))
-    };
-    first_word(stored)
-        .is_some_and(|word| word != PLACEHOLDER_NAME && Some(word) == first_word(entered))
+        let (titles, words): (Vec<_>, _) =
+            folded.filter(|word| word.len() > 1).partition(|word| TITLES.contains(&word.as_str()));
+        Self { words, has_title: !titles.is_empty() }
+    }
+
+    /// Compares a stored name with an entered one. Their words may be in any order. A stored name
+    /// such as "Mrs Bevan" has only a surname, so it matches every name that ends with that.
+    fn matches(mut self, mut entered: Self) -> bool {
+        let is_surname = self.has_title && self.words.len() == 1;
+        if is_surname && self.words.last() == entered.words.last()
+            || self.words.concat() == entered.words.concat()
+        {
+            return true;
+        }
+        self.words.sort();
+        entered.words.sort();
+        self.words == entered.words
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -144,6 +164,16 @@ impl Record<'_> {
     /// entered the number, which may be their own.
     fn needs_invitation(&self) -> bool {
         self.logins.generation > Generation::default() || self.logins.phone_changed_at.is_some()
+    }
+
+    /// Returns true if an entered name is this rider's. Many people share a first name, so it is
+    /// enough only together with the digits of a card.
+    fn has_name(&self, entered: &str) -> bool {
+        let (stored, entered) = (Name::parse(&self.rider.name), Name::parse(entered));
+        let Some(first) = stored.words.first().filter(|first| *first != PLACEHOLDER_NAME) else {
+            return false;
+        };
+        self.last4().is_some() && Some(first) == entered.words.first() || stored.matches(entered)
     }
 
     fn last4(&self) -> Option<&str> {

@@ -10,7 +10,7 @@ use crate::people::strikes::{self, Penalty};
 use crate::people::{profile, rating};
 use crate::rides::booking::{self, reassign, transfer};
 use crate::rides::{driver, rider, street};
-use proto::record::command::{Command, Entity, Outcome};
+use proto::record::command::{CarLocation, Command, Entity, Outcome};
 use proto::record::people::party::Party;
 use proto::record::{Key, Queue};
 use proto::{Code, WallMs};
@@ -59,7 +59,17 @@ impl Machine {
                     Ok(())
                 })
             }
-            Command::CancelBooking { booking, by, reason, attempts, car, region, staff } => {
+            Command::CancelBooking {
+                booking,
+                by,
+                reason,
+                attempts,
+                car,
+                region,
+                staff,
+                is_silent,
+            } => {
+                let car = CarLocation { at: car, is_silent, ..CarLocation::default() };
                 let command = CancelBooking { booking, by, reason, attempts, car, region, staff };
                 self.cancel_booking(at, command, effects)
             }
@@ -244,14 +254,12 @@ impl Machine {
                 })
             }
             Command::SettleBill { payment, minor, intent } => {
-                self.update_payment(payment, effects, |payment, card| {
-                    payment::settle_bill(payment, minor, card, intent.as_deref(), at)
-                })
+                self.settle_bill(at, payment, minor, intent.as_deref(), effects)
             }
-            Command::ObjectToBill { payment } => {
+            Command::ObjectToBill { payment, reason } => {
                 let level = effects.level;
                 self.update_payment(payment, effects, |payment, _| {
-                    payment::object_to_bill(payment, level, at)
+                    payment::object_to_bill(payment, reason, level, at)
                 })
             }
             Command::ChargeAfterNotice { payment } => {
@@ -334,6 +342,9 @@ impl Machine {
                 Ok(self.set_copy_cursor(slot, region, cursor))
             }
             Command::AskRider { trip, sign } => self.ask_rider(trip, sign, effects),
+            Command::NotePickup { trip, observation } => {
+                self.note_pickup(at, trip, observation, effects)
+            }
         }
     }
 }

@@ -71,8 +71,9 @@ impl Machine {
         for key in self.keys() {
             assert_eq!(self.open.contains(&key), self.is_open(key), "`open` is wrong for {key:?}");
         }
-        let ended = self.bookings.values().filter(|booking| self.has_ended(booking));
-        let ended = ended.map(|booking| (booking.updated_at, booking.id));
+        let ended = self.bookings.values().filter_map(|booking| {
+            Some((crate::rides::history::ended_at(booking, |id| self.trips.get(&id))?, booking.id))
+        });
         assert_eq!(BTreeSet::from_iter(self.ended.iter()), ended.collect(), "`ended` is wrong");
     }
 

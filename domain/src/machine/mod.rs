@@ -5,8 +5,9 @@
 //! hold the entities track which keys have changed, and storage, indexes and streams follow from
 //! those keys.
 //!
-//! A refused command changes nothing, and only its outcome shows the refusal. The one exception is
-//! a wrong start code, which uses up one try.
+//! A refused command changes nothing, and only its outcome shows the refusal. There are two
+//! exceptions: a wrong start code uses up one try, and a late step on a cancelled trip marks the
+//! ride as one to settle.
 
 mod commands;
 mod correction;
@@ -22,6 +23,7 @@ mod notifications;
 mod payments;
 mod people;
 mod phone_backup;
+mod pickups;
 mod pricing;
 mod regions;
 mod riders;
@@ -47,7 +49,7 @@ use crate::people::erasure::has_expired;
 use crate::people::{rating, strikes};
 use crate::pricing::fare;
 use crate::rides::booking::{self, reassign, schedule};
-use crate::rides::trip::{self, Stamp};
+use crate::rides::trip::{self, Stamp, pickup};
 use crate::rides::{driver, history, rider};
 use crate::seeded_bugs::{SeededBug, SeededBugs};
 use proto::cipher::Secret;
@@ -370,14 +372,15 @@ impl Machine {
         booking::touch(booking, at);
         let booking = booking.clone();
         effects.emit(Key::Booking(id), events);
-        self.release_rider(&booking);
+        self.release_rider(&booking, effects.level);
         if !was_final {
             self.append_ride_row(at, id, effects);
         }
         Ok(Entity::Booking(Box::new(booking)))
     }
 
-    fn release_rider(&mut self, booking: &Booking) {
+    fn release_rider(&mut self, booking: &Booking, level: Level) {
+        let remembers_lost = self.remembers_lost_cars(level);
         let trip = booking.trip.and_then(|id| self.trips.get(&id));
         if booking.state.is_over()
             && let Some(rider) = self.riders.edit(&booking.rider)
@@ -389,11 +392,14 @@ impl Machine {
             // none, or the wait for a busy car.
             let has_waited = booking.updated_at.since(booking.opened_at) >= strikes::FREE_AFTER_MS;
             let is_excused = has_waited || schedule::is_booked_ahead(booking);
-            if !trip.map_or(is_excused, |trip| fare::was_driver_late(trip, booking)) {
+            if !trip.map_or(is_excused, |trip| fare::is_rider_excused(trip, booking)) {
                 strikes::count_booking(rider, &booking.state);
             }
             if let Some(trip) = trip.filter(|trip| trip.handover.is_none()) {
                 rating::open(rider, trip);
+            }
+            if let Some(trip) = trip.filter(|_| remembers_lost) {
+                pickup::remember_lost(rider, trip, booking.updated_at);
             }
         }
     }
@@ -460,7 +466,7 @@ impl Machine {
 
     fn index_booking(&mut self, id: BookingId) {
         let booking = self.bookings.get(&id);
-        let ended_at = booking.filter(|it| self.has_ended(it)).map(|it| it.updated_at);
+        let ended_at = booking.and_then(|it| history::ended_at(it, |id| self.trips.get(&id)));
         self.due.set(id, booking.and_then(schedule::due));
         self.ended.set(id, ended_at);
     }

@@ -9,6 +9,7 @@ use crate::people::erasure::anonymous_payment;
 use crate::pricing::collect::{self, Action};
 use crate::rides::driver;
 use crate::seeded_bugs::SeededBug;
+use proto::machine::Level;
 use proto::record::BanReason;
 use proto::record::command::{Entity, Outcome};
 use proto::record::daybook::RowKind;
@@ -43,6 +44,37 @@ impl Machine {
         }
         let is_checked = !self.seeded_bugs.has(SeededBug::BillNotChecked);
         Some(if is_checked { decision.action } else { Action::ChargeNow })
+    }
+
+    /// Decides about a fare that the driver has reported as unpaid. It becomes a debt only if a
+    /// card would have been charged at once, because the rider cannot book while they have a debt.
+    pub(super) fn check_unpaid_cash(&mut self, at: WallMs, id: TripId) -> Option<Action> {
+        if self.trips.get(&id)?.rider.is_street() {
+            return Some(Action::ChargeNow); // Nobody knows who owes it.
+        }
+        Some(match self.decide_collection(at, id)? {
+            Action::ChargeNow => Action::ChargeNow,
+            Action::ChargeAfterNotice | Action::ReferToOffice => Action::ReferToOffice,
+        })
+    }
+
+    /// Stores the office's decision about a bill. A payer who has objected in vain is told so.
+    pub(super) fn settle_bill(
+        &mut self,
+        at: WallMs,
+        id: PaymentId,
+        minor: u64,
+        intent: Option<&str>,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let has_objected = self.payments.get(&id).is_some_and(Payment::has_open_objection);
+        let settled = self.update_payment(id, effects, |payment, card| {
+            payment::settle_bill(payment, minor, card, intent, at)
+        })?;
+        if has_objected && minor > 0 && effects.level >= Level::THIRD {
+            effects.emit(Key::Payment(id), [EventKind::ObjectionRejected]);
+        }
+        Ok(settled)
     }
 
     /// Opens the payment of a trip that has just ended, or whose cash was just reported. A payment

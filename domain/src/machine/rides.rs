@@ -7,9 +7,10 @@ use crate::pricing::collect::Action;
 use crate::pricing::fare;
 use crate::rides::booking::promise;
 use crate::rides::booking::{self, desk, schedule, transfer};
-use crate::rides::trip::{self, Stamp};
+use crate::rides::trip::{self, Stamp, pickup};
 use crate::rides::{history, rider, street};
 use crate::seeded_bugs::SeededBug;
+use proto::machine::Level;
 use proto::record::Reason;
 use proto::record::command::{
     BookingChanges, CarLocation, Entity, Outcome, RiderChanges, TripRules, TripStep,
@@ -22,7 +23,7 @@ use proto::record::rides::trail::{LivePosition, TrailPiece};
 use proto::record::rides::trip::{DriverCard, RiderCard};
 use proto::record::sos::safety::Sign;
 use proto::record::{Attempt, Booking, BookingState, Initiator, Key, Profile, Rider, TripState};
-use proto::{BookingId, Code, DriverId, OfferId, Point, RegionId, RiderId, TripId, WallMs, codec};
+use proto::{BookingId, Code, DriverId, OfferId, RegionId, RiderId, TripId, WallMs, codec};
 use std::cmp::Reverse;
 
 /// The fields of [`proto::record::command::Command::CancelBooking`].
@@ -31,7 +32,7 @@ pub(super) struct CancelBooking {
     pub(super) by: Initiator,
     pub(super) reason: Option<Reason>,
     pub(super) attempts: Vec<Attempt>,
-    pub(super) car: Option<Point>,
+    pub(super) car: CarLocation,
     pub(super) region: RegionId,
     pub(super) staff: Option<String>,
 }
@@ -167,7 +168,6 @@ impl Machine {
         let step = TripStep::Cancel { reason };
         let driver = None;
         let rebook = None;
-        let car = CarLocation { at: car, ..CarLocation::default() };
         let command = StepTrip { trip, step, by, driver, rider, rebook, car, region, staff };
         self.step_trip(at, command, effects)?;
         Ok(Entity::Booking(Box::new(self.bookings[&id].clone())))
@@ -317,8 +317,12 @@ impl Machine {
                     after,
                     rules,
                 };
-                let trip = trip::create(booking, trip_id, parties, at, &mut events)
+                let mut trip = trip::create(booking, trip_id, parties, at, &mut events)
                     .ok_or(Code::OfferNotFound)?;
+                if let Some(former) = former_trip {
+                    self.note_reassigned(at, former, effects.level);
+                }
+                self.note_assignment(&mut trip, at, effects.level);
                 self.trips.insert(trip_id, trip.clone());
                 effects.emit(Key::Trip(trip_id), events);
                 Ok(Entity::Trip(Box::new(trip)))
@@ -345,19 +349,29 @@ impl Machine {
         let report = car.report.filter(|_| !self.seeded_bugs.has(SeededBug::StepAgeIgnored));
         let initiator =
             trip::StepInitiator { by, driver, rider, car: CarLocation { is_clear, report, ..car } };
+        if effects.level >= Level::THIRD
+            && by == Initiator::Driver
+            && driver == Some(trip.driver)
+            && pickup::is_late_report(trip, &step, report)
+        {
+            self.note_unbilled_ride(at, id);
+            return Err(Code::TripCancelled);
+        }
         trip::step(trip, &step, initiator, Stamp { at, region }, &mut events)?;
         if let Some(transition) = trip.transitions.last_mut().filter(|_| !events.is_empty()) {
             transition.staff = staff;
         }
         let ended = !events.is_empty() && trip.state.is_over();
         let booking = self.bookings.get(&trip.booking).filter(|_| ended);
-        if booking.is_some_and(|booking| fare::was_driver_late(trip, booking)) {
-            trip.bill = None; // cancelling is free if the driver was late
+        if booking.is_some_and(|booking| fare::is_rider_excused(trip, booking)) {
+            trip.bill = None;
         }
         effects.emit(Key::Trip(id), events);
         let is_payment_report = matches!(step, TripStep::Cash { .. } | TripStep::Terminal { .. });
         let action = if ended {
             self.decide_collection(at, id)
+        } else if step == (TripStep::Cash { paid: false }) && effects.level >= Level::THIRD {
+            self.check_unpaid_cash(at, id)
         } else {
             is_payment_report.then_some(Action::ChargeNow)
         };
@@ -369,8 +383,11 @@ impl Machine {
         if !ended && !is_rerouted && !self.bookings.get(&trip.booking).is_some_and(has_pending) {
             return Ok(Entity::Trip(Box::new(trip)));
         }
-        let rebook =
-            rebook.filter(|_| by != Initiator::Rider && trip.state == TripState::Cancelled);
+        let wants_car = by != Initiator::Rider || step == TripStep::AnotherCar;
+        let rebook = rebook.filter(|_| wants_car && trip.state == TripState::Cancelled);
+        if rebook.is_some() {
+            self.note_lost_car(&trip, effects.level);
+        }
         let mut next = None;
         self.update_booking(at, trip.booking, effects, |booking, events| {
             booking::sync_with_trip(booking, &trip, events);

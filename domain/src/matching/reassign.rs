@@ -10,6 +10,8 @@
 //! | has the ride as their next one, and has driven nothing for it | until their earlier trip ends |
 //! | has *stalled*: they are overdue, and have come no nearer for twice the [grace](grace_ms) | until they come nearer again |
 //!
+//! A car that has stood at the pickup is never replaced, because its rider may be aboard.
+//!
 //! This core only decides. The change itself is a command of the booking (`Reassign`). It assigns
 //! the new driver before it releases the old one, so the booking always has a driver.
 

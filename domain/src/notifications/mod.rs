@@ -13,6 +13,7 @@
 //! | a booking for later opens, or has no driver at its time | the rider | push |
 //! | a booking for later ends without a driver | the rider | push, SMS |
 //! | a delivery with a code was picked up | its recipient | SMS |
+//! | the driver is overdue | the rider | push; SMS if no service accepts it |
 //! | a safety check | the rider | push |
 //! | a trip was cancelled | the other party | push; SMS if it is the rider |
 //! | a trip is completed | the rider | push, and a bill by mail |
@@ -22,6 +23,7 @@
 //! | a wallet ride is paid in another way | the rider and the driver | push; SMS to a rider without the app |
 //! | a bill waits | the rider | push; SMS and mail with the link to pay or object |
 //! | the payment of a bill has failed, or the office has reduced that bill | the rider | push |
+//! | the office has rejected an objection | the rider | push, SMS and mail |
 //! | the ride was paid by card or in cash, or was refunded | the rider | receipt by mail |
 //!
 //! If a booking names a passenger, they get the rider's SMS, except those that only concern the
@@ -226,12 +228,23 @@ messages! {
     JobChanged = "job_changed", [];
     /// A search was lost in the outage of a region. The node adds the local time of the booking.
     Lost = "lost", ["time"];
+    /// The driver is silent past the promised time, or very late. The node adds the office's
+    /// number.
+    DriverOverdue = "driver_overdue", ["driver", "office"];
+    /// A booking has another driver, because the first one has not come or has not started the
+    /// trip.
+    Replaced = "replaced", ["driver", "plate", "vehicle", "code"];
+    /// The office has checked an objection, and the payer still owes `total`.
+    ObjectionRejected = "objection_rejected", ["total"];
 }
 
 impl Message {
     /// Returns true if the link to pay or object follows the text of an SMS or mail.
     pub const fn has_payment_link(self) -> bool {
-        matches!(self, Self::BillWaiting | Self::BillReferred | Self::PaymentDue)
+        matches!(
+            self,
+            Self::BillWaiting | Self::BillReferred | Self::PaymentDue | Self::ObjectionRejected
+        )
     }
 
     /// Returns true if it is about the payer's money or safety, so that no passenger may get it in
@@ -411,8 +424,11 @@ fn source(event: &Event) -> Option<Source> {
         }
         (
             Key::Trip(trip),
-            EventKind::TripMoved { from: Some(_), .. } | EventKind::SafetyCheck { .. },
+            EventKind::TripMoved { from: Some(_), .. }
+            | EventKind::SafetyCheck { .. }
+            | EventKind::DriverOverdue,
         ) => Some(Source::Trip(trip)),
+        (Key::Payment(payment), EventKind::ObjectionRejected) => Some(Source::Payment(payment)),
         // The payer of a late tip sees its result in the app, and never owes it.
         (Key::Payment(payment), EventKind::PaymentChanged { state, .. }) if !payment.is_tip() => {
             match state {
@@ -448,7 +464,16 @@ pub fn notifications(event: &Event, records: &Records, country: Country) -> Vec<
             with_sms(to_rider(trip, Message::Assigned, RIDE_TTL_MS).with_driver(trip))
         }
         (_, EventKind::BookingReassigned { .. }, Records::Trip(trip)) => {
-            with_sms(to_rider(trip, Message::Reassigned, RIDE_TTL_MS).with_driver(trip))
+            let is_late = trip.notes().follows_lost_car;
+            let message = if is_late { Message::Replaced } else { Message::Reassigned };
+            with_sms(to_rider(trip, message, RIDE_TTL_MS).with_driver(trip))
+        }
+        (_, EventKind::DriverOverdue, Records::Trip(trip)) if !trip.rider.is_street() => {
+            let driver = ("driver", trip.driver_card.name.clone());
+            with_sms_if_away(to_rider(trip, Message::DriverOverdue, END_TTL_MS).with([driver]))
+        }
+        (_, EventKind::ObjectionRejected, Records::Payment(both)) => {
+            by_all_media(about_bill(&both.0, &both.1, Message::ObjectionRejected))
         }
         (_, EventKind::BookingExpired, Records::Booking(booking)) => {
             end_of_search(booking, Message::Expired)
@@ -712,6 +737,9 @@ fn cancellation_notifications(trip: &Trip, by: Initiator) -> Vec<Draft> {
     let rider = || [("rider", trip.rider_card.name.clone())];
     let driver = || ("driver", trip.driver_card.name.clone());
     match by {
+        Initiator::Rider if trip.replaced_by.is_some() => {
+            vec![to_driver(trip, Message::TakenOver).with(rider())]
+        }
         Initiator::Rider => vec![to_driver(trip, Message::RiderCancelled).with(rider())],
         _ if trip::is_no_show(trip) => {
             with_sms(to_rider(trip, Message::NoShow, END_TTL_MS).with([driver()]))
@@ -790,30 +818,28 @@ fn on_method_change(booking: &Booking) -> Vec<Draft> {
     all
 }
 
+fn about_bill(trip: &Trip, payment: &Payment, message: Message) -> Draft {
+    let total = ("total", amount(payment.total_minor, payment.currency));
+    let mut push = to_rider(trip, message, PAYMENT_TTL_MS).with([total]);
+    push.ids.insert("payment_id", payment.id.to_string());
+    // The request for a rating is sent at the same time, and must not replace this push.
+    Draft { topic: Some(payment.id.to_string()), ..push }
+}
+
+/// Returns a push, and the same as an SMS and a mail.
+fn by_all_media(push: Draft) -> Vec<Draft> {
+    let mail = Draft { medium: Medium::Mail, topic: None, valid_ms: MAIL_TTL_MS, ..push.clone() };
+    with_sms(push).into_iter().chain([mail]).collect()
+}
+
 /// Returns what a payer is told about the state of their bill.
 fn on_payment_change(trip: &Trip, payment: &Payment, country: Country) -> Vec<Draft> {
-    let push = |message| {
-        let total = ("total", amount(payment.total_minor, payment.currency));
-        let mut push = to_rider(trip, message, PAYMENT_TTL_MS).with([total]);
-        push.ids.insert("payment_id", payment.id.to_string());
-        // The request for a rating is sent at the same time, and must not replace this push.
-        Draft { topic: Some(payment.id.to_string()), ..push }
-    };
-    let by_all_media = |message| {
-        let mut all = with_sms(push(message));
-        all.push(Draft {
-            medium: Medium::Mail,
-            topic: None,
-            valid_ms: MAIL_TTL_MS,
-            ..push(message)
-        });
-        all
-    };
+    let push = |message| about_bill(trip, payment, message);
     let is_reduced = payment.total_minor < payment.billed_minor;
     match payment.state {
-        PaymentState::Waiting(Wait::Notice { .. }) => by_all_media(Message::BillWaiting),
-        PaymentState::Waiting(Wait::Office) => by_all_media(Message::BillReferred),
-        PaymentState::Failed(_) if payment.attempt == 1 => by_all_media(Message::PaymentDue),
+        PaymentState::Waiting(Wait::Notice { .. }) => by_all_media(push(Message::BillWaiting)),
+        PaymentState::Waiting(Wait::Office) => by_all_media(push(Message::BillReferred)),
+        PaymentState::Failed(_) if payment.attempt == 1 => by_all_media(push(Message::PaymentDue)),
         // The payer starts each further attempt, and sees how it ends.
         PaymentState::Failed(_) if is_reduced => {
             vec![push(Message::PaymentDue)]

@@ -18,7 +18,8 @@
 //!
 //! For a cash ride, the driver reports whether the rider has paid, and that report creates the
 //! payment as paid or failed. The driver is released only afterwards, so that `Release` can also
-//! update the driver's balance.
+//! update the driver's balance. An unpaid fare waits for the office instead of failing, unless a
+//! card would have been charged with it at once.
 
 use crate::payments::wallet;
 use crate::pricing::collect::Action;
@@ -118,6 +119,7 @@ pub fn open(
         class: booking.requirements.kind,
         collection: trip.collection,
         objected_at: None,
+        objection: None,
     })
 }
 
@@ -176,7 +178,12 @@ pub fn charge_after_notice(payment: &mut Payment, saved_card: Option<&Card>, tim
 /// Records the payer's objection to a waiting or failed bill, for staff to review. Other bills get
 /// `BILL_DECIDED`. A failed bill remains a debt, because otherwise any debtor could ride again by
 /// objecting.
-pub fn object_to_bill(payment: &mut Payment, level: Level, at: WallMs) -> Result<(), Code> {
+pub fn object_to_bill(
+    payment: &mut Payment,
+    reason: Option<String>,
+    level: Level,
+    at: WallMs,
+) -> Result<(), Code> {
     match &mut payment.state {
         PaymentState::Waiting(wait) => *wait = Wait::Objected,
         PaymentState::Failed(_) if level >= Level::SECOND && !payment.id.is_tip() => {
@@ -187,6 +194,7 @@ pub fn object_to_bill(payment: &mut Payment, level: Level, at: WallMs) -> Result
         | PaymentState::Paid
         | PaymentState::WrittenOff => return Err(Code::BillDecided),
     }
+    payment.objection = reason.or(payment.objection.take());
     Ok(())
 }
 
@@ -277,7 +285,9 @@ pub fn pay_again(
     cancelled: Option<&str>,
     at: WallMs,
 ) -> Result<(), Code> {
-    if matches!(payment.state, PaymentState::Waiting(_)) {
+    if matches!(payment.state, PaymentState::Waiting(_))
+        && payment.collection != Collection::NOT_PAID
+    {
         if payment.collection == Collection::Card && card.is_none() && payment.card.is_none() {
             return Err(Code::CardMissing); // The bill keeps waiting, so its payer can still object.
         }
@@ -337,6 +347,9 @@ pub fn update_unpaid(rider: &mut Rider, payment: &Payment) {
             return rider.unpaid.retain(|unpaid| unpaid.payment != id);
         }
         _ if id.is_tip() => Standing::Tip,
+        PaymentState::Waiting(_) if payment.collection == Collection::NOT_PAID => {
+            Standing::UncheckedCash
+        }
         PaymentState::Waiting(_) => Standing::Waiting,
         PaymentState::Processing if !has_failed => Standing::Charging { since: payment.tried_at },
         PaymentState::Processing | PaymentState::Failed(_) => Standing::Debt,
@@ -353,9 +366,11 @@ pub fn has_debt(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     let is_overdue = |unpaid: &Unpaid| match unpaid.standing {
         Standing::Debt => true,
         Standing::Charging { since } => now.since(since) > grace_ms,
-        Standing::Waiting | Standing::Tip => false,
+        Standing::Waiting | Standing::UncheckedCash | Standing::Tip => false,
     };
-    rider.unpaid.iter().any(is_overdue) || wallet::has_debt(&rider.wallet)
+    // The first may be a driver's mistake or lie. But a rider must not go on riding for nothing.
+    let unchecked = rider.unpaid.iter().filter(|it| it.standing == Standing::UncheckedCash);
+    unchecked.count() > 1 || rider.unpaid.iter().any(is_overdue) || wallet::has_debt(&rider.wallet)
 }
 
 /// Returns true if the rider has too many bills awaiting approval to book by card or wallet.

@@ -54,6 +54,7 @@ pub fn open(
         billed_minor: minor,
         driver_minor: minor,
         review: None,
+        objection: None,
         collection,
         card,
         intent: None,

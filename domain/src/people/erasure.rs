@@ -94,6 +94,7 @@ pub fn anonymous_payment(mut payment: Payment) -> Payment {
             detail.clear();
         }
     }
+    payment.objection = None;
     payment
 }
 

@@ -8,8 +8,8 @@
 //! | rider | cancels a booking or a trip, or does not come | completes a trip |
 //!
 //! A driver who has waited for the rider for [`WAIT_MS`] may cancel the trip without a strike. So
-//! may a rider whose driver is late ([`was_driver_late`](crate::pricing::fare::was_driver_late)).
-//! A booking for later is cancelled without a strike until it has a driver.
+//! may a rider who is [excused](crate::pricing::fare::is_rider_excused), as when their driver is
+//! late. A booking for later is cancelled without a strike until it has a driver.
 
 use crate::rides::driver;
 use proto::record::BanReason;

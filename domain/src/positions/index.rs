@@ -24,8 +24,8 @@
 //! pings, and later resume.
 //!
 //! # Memory
-//! An entry takes 64 bytes, and 12 more in parallel vectors. The expiry heap takes 16, the bucket
-//! 4, and the map by driver 19 to 37. That is some 125 bytes a driver, and up to 231 just after the
+//! An entry takes 64 bytes, and 24 more in parallel vectors. The expiry heap takes 16, the bucket
+//! 4, and the map by driver 19 to 37. That is some 137 bytes a driver, and up to 255 just after the
 //! vectors have doubled. A test checks the sum. An accepted ride adds 34 to 67 bytes.
 //!
 //! # Not done
@@ -35,7 +35,7 @@
 
 use super::quality;
 use super::recent::Recent;
-use crate::geo::{CellShape, cell_of};
+use crate::geo::{CellShape, cell_of, distance_m};
 use h3o::CellIndex;
 use proto::record::VehicleType;
 use proto::record::positions::cell::{Course, Ping, Quality, Sighting};
@@ -90,6 +90,14 @@ const FROM_TRACKER: u16 = u16::MAX;
 
 /// Below this speed, the heading of a phone is mostly noise, in centimetres a second: 10 km/h.
 const MOVING_MIN_CMS: u16 = 278;
+
+/// A slow car keeps its course until it is this far from where it last moved, in metres. So it
+/// stays on its carriageway while it stands at the lights, however its GPS fix wanders.
+const COURSE_HOLD_M: u32 = 30;
+/// The resolution of a stored heading, in degrees.
+const HEADING_STEP_DEG: u16 = 3;
+/// The bit of [`Entry::heading`] that is set while a slow car keeps its course.
+const COURSE_HELD: u8 = 0x80;
 
 /// The result of a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -157,8 +165,9 @@ struct Entry {
     bucket: u16,
     /// Index in the bucket's `slots`, in three little-endian bytes. See [`Entry::place`].
     place: [u8; 3],
-    /// A moving car's heading in degrees, halved to fit a byte: 1 to 180, or 0 for no heading.
-    half_heading: u8,
+    /// The car's last heading in units of [`HEADING_STEP_DEG`], from 1 to 120, or 0 for none. The
+    /// highest bit is [`COURSE_HELD`].
+    heading: u8,
 }
 
 #[derive(Debug)]
@@ -195,6 +204,8 @@ pub struct Supply {
     rests_since_s: Vec<u32>,
     /// The earliest time of the next request for each driver's availability.
     request_at: Vec<MonoMs>,
+    /// Where each car with [`COURSE_HELD`] last moved. The pings of a moving car do not touch it.
+    slowed_at: Vec<Point>,
     /// Unused slots of `entries`.
     vacant: Vec<u32>,
     /// Bucket by cell. Empty buckets stay, because a ring key has at most 49 cells.
@@ -239,6 +250,7 @@ impl Supply {
             idle_since_s: Vec::new(),
             rests_since_s: Vec::new(),
             request_at: Vec::new(),
+            slowed_at: Vec::new(),
             vacant: Vec::new(),
             bucket_of: BTreeMap::new(),
             buckets: Vec::new(),
@@ -454,10 +466,10 @@ impl Supply {
             // another cell from moving the driver there.
             *request_at = entry.seen;
         }
+        if self.keeps_courses {
+            entry.update_heading(ping, &mut self.slowed_at[slot as usize]);
+        }
         entry.point = ping.point;
-        let has_course = self.keeps_courses && ping.speed_cms >= MOVING_MIN_CMS;
-        let heading_deg = if has_course { ping.heading_deg } else { 0 };
-        entry.half_heading = u8::try_from(heading_deg.div_ceil(2)).unwrap_or(0);
         entry.set_last_ping(ping.at, ping.quality(), ping.from_tracker);
         self.counts.applied += 1;
         let is_due = entry.known.is_none() && *request_at <= entry.seen;
@@ -529,7 +541,6 @@ impl Supply {
         let Ping { driver, point, at, .. } = *ping;
         let bucket = NO_BUCKET;
         let place = [0; 3];
-        let half_heading = 0;
         let known = None;
         let quality = ping.quality();
         let entry = Entry {
@@ -542,7 +553,7 @@ impl Supply {
             reorder_ms: 0,
             bucket,
             place,
-            half_heading,
+            heading: 0,
         };
         let slot = if let Some(slot) = self.vacant.pop() {
             self.entries[slot as usize] = entry;
@@ -552,6 +563,7 @@ impl Supply {
             self.idle_since_s.push(0);
             self.rests_since_s.push(0);
             self.request_at.push(now);
+            self.slowed_at.push(point);
             index(self.entries.len() - 1)
         } else {
             return None;
@@ -625,11 +637,26 @@ impl Entry {
         self.place = [low, middle, high];
     }
 
+    /// Must be called before `point` is replaced.
+    fn update_heading(&mut self, ping: &Ping, slowed_at: &mut Point) {
+        if ping.speed_cms >= MOVING_MIN_CMS {
+            self.heading = u8::try_from(ping.heading_deg.div_ceil(HEADING_STEP_DEG)).unwrap_or(0);
+        } else if self.heading != 0 {
+            if self.heading & COURSE_HELD == 0 {
+                self.heading |= COURSE_HELD;
+                *slowed_at = self.point;
+            }
+            if distance_m(*slowed_at, ping.point) > COURSE_HOLD_M {
+                self.heading = 0;
+            }
+        }
+    }
+
     fn course(&self) -> Option<Course> {
-        let heading_deg = u16::from(self.half_heading) * 2 % 360;
+        let steps = u16::from(self.heading & !COURSE_HELD);
         let accuracy_m = self.quality.accuracy_m;
-        (self.half_heading > 0 && !is_coarse(accuracy_m))
-            .then_some(Course { heading_deg, accuracy_m })
+        (steps > 0 && !is_coarse(accuracy_m))
+            .then_some(Course { heading_deg: steps * HEADING_STEP_DEG % 360, accuracy_m })
     }
 
     fn is_fresh(&self, now: MonoMs, fresh_ms: u64) -> bool {

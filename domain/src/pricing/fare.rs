@@ -38,7 +38,7 @@ const MINUTE_MS: u64 = 60_000;
 /// fifth plus this many metres.
 const ODOMETER_SLACK_M: u32 = 500;
 /// How late a driver may be before the rider can cancel free of charge, in milliseconds.
-const DRIVER_LATE_MS: u64 = 300_000;
+pub const DRIVER_LATE_MS: u64 = 300_000;
 
 /// Returns the smallest amount that can be charged in a currency, in minor units.
 pub(crate) const fn rounding_step(currency: Currency) -> u32 {
@@ -363,14 +363,26 @@ pub fn cancellation_fee(tariff: &Tariff, by: Initiator, since_assigned_ms: u64) 
     }
 }
 
-/// Returns true if a trip was cancelled while its driver was long overdue, so that the rider pays
-/// no fee.
+/// Returns true if a trip was cancelled, and its rider gets neither a fee nor a strike for that.
+/// Either the driver was overdue, or the rider may be in an earlier car.
+pub fn is_rider_excused(trip: &Trip, booking: &Booking) -> bool {
+    let Some(ended) = trip.transitions.last().filter(|last| last.to == TripState::Cancelled) else {
+        return false;
+    };
+    let notes = trip.notes();
+    notes.follows_lost_car
+        || notes.was_silent && ended.at >= trip.spec.pickup_by
+        || ended.by == Initiator::Rider && ended.reason == Some(Reason::DriverDelayed)
+        || was_driver_late(trip, booking)
+}
+
+/// Returns true if a trip was cancelled while its driver was long overdue.
 ///
 /// A driver is overdue `DRIVER_LATE_MS` after both the offer's estimated arrival and the pickup
 /// deadline, which is later for shared and scheduled rides. A reported arrival counts only if the
 /// car is at the pickup. A driver who had to finish another trip first counts as late until they
 /// arrive.
-pub fn was_driver_late(trip: &Trip, booking: &Booking) -> bool {
+fn was_driver_late(trip: &Trip, booking: &Booking) -> bool {
     let accepted = booking.offers.iter().find(|(offer, _)| offer.id == trip.offer);
     let Some((offer, _)) = accepted else { return false };
     let [assigned, .., ended] = &trip.transitions[..] else { return false };

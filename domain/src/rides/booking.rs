@@ -306,6 +306,7 @@ fn successor(
         replaces: Some(booking.id),
         replaced_by: None,
         transfer: None,
+        unbilled_ride: None,
         ..booking.clone()
     };
     schedule::open(&mut next, at);
@@ -343,7 +344,11 @@ pub fn check_searching(booking: &Booking) -> Result<(), Code> {
 }
 
 /// Cancels all pending offers.
-fn end_offers(booking: &mut Booking, why: OfferCloseReason, events: &mut Vec<EventKind>) {
+pub(crate) fn end_offers(
+    booking: &mut Booking,
+    why: OfferCloseReason,
+    events: &mut Vec<EventKind>,
+) {
     for (offer, state) in &mut booking.offers {
         if *state == OfferState::Pending {
             *state = OfferState::Cancelled;

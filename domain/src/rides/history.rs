@@ -17,6 +17,9 @@ use proto::{Point, TripId, WallMs, codec};
 pub const ENDED_BOOKINGS_MAX: usize = 256;
 /// How long an ended booking stays in the state, in milliseconds: ten minutes.
 pub const ARCHIVE_AFTER_MS: u64 = 10 * 60 * 1000;
+/// How much longer it stays if a driver may still be driving one of its trips without a network, in
+/// milliseconds. The desk also shows a ride to settle for this long.
+const LATE_STEPS_MS: u64 = 2 * 60 * 60 * 1000;
 /// Maximum number of bookings that one command archives. One command ends at most one booking, so
 /// two are enough to keep up.
 pub const ARCHIVE_BATCH_MAX: usize = 2;
@@ -51,6 +54,21 @@ pub fn to_archived_trip(mut trip: Trip) -> Trip {
 pub fn has_ended<'a>(booking: &Booking, trip: impl Fn(TripId) -> Option<&'a Trip>) -> bool {
     let released = |trip: &Trip| trip.state.is_over() && !trip.release_due;
     booking.state.is_over() && reassign::trips(booking).all(|id| trip(id).is_some_and(released))
+}
+
+/// Returns the time from which [`ARCHIVE_AFTER_MS`] counts. `None` unless the booking
+/// [has ended](has_ended).
+pub fn ended_at<'a>(
+    booking: &Booking,
+    trip: impl Fn(TripId) -> Option<&'a Trip>,
+) -> Option<WallMs> {
+    if !has_ended(booking, &trip) {
+        return None;
+    }
+    let reported_at = booking.unbilled_ride.as_ref().map(|ride| ride.reported_at);
+    let at = booking.updated_at.max(reported_at.unwrap_or_default());
+    let was_silent = reassign::trips(booking).filter_map(trip).any(|it| it.notes().was_silent);
+    Some(if was_silent || reported_at.is_some() { at.plus_ms(LATE_STEPS_MS) } else { at })
 }
 
 /// Returns the archive records of a booking.

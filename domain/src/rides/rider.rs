@@ -45,6 +45,7 @@ pub fn new_rider(
         earnings: Vec::new(),
         allowance_used: AllowanceUsed::default(),
         tipped: Vec::new(),
+        lost_trips: None,
         scheduled: Vec::new(),
         beside: Vec::new(),
         wallet: Wallet::default(),

@@ -22,8 +22,10 @@
 //! | undeliverable | resume | the car has waited at the destination: [`waiting`] |
 //! | hand over | end | the proof of delivery is valid |
 //! | replace | cancel, before the arrival | the system sends the step |
+//! | another car | cancel | staff send the step, or the rider of an overdue driver: [`pickup`] |
 
 pub mod backdating;
+pub mod pickup;
 pub mod route;
 pub mod waiting;
 
@@ -46,7 +48,7 @@ use proto::record::rides::trip::{
     CODE_ATTEMPTS_MAX, DriverCard, Earned, Edit, Ended, RiderCard, Route, StartCode, StopState,
     Transition, Trip, TripState,
 };
-use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
+use proto::{Code, DriverId, RegionId, RiderId, TripId, WallMs};
 
 /// Maximum number of transitions of a trip. It allows 100 pauses, more than a day of errands needs.
 /// Near the limit, pauses are refused, so that the trip can still be ended.
@@ -136,6 +138,7 @@ pub fn create(
         last_edit: None,
         terminal_slip: None,
         review: None,
+        pickup_notes: None,
         handover: booking.delivery.clone().map(|delivery| {
             Box::new(Handover {
                 delivery: *delivery,
@@ -161,21 +164,21 @@ pub fn create(
 pub fn next_state(from: TripState, step: &TripStep) -> Result<TripState, Code> {
     use TripState::{Arrived, Assigned, Cancelled, Completed, InProgress, Paused};
     use TripStep::{
-        Arrive, Cancel, Cash, End, HandOver, NoShow, Pause, Reach, Replace, Reroute, Resume, Start,
-        Terminal, Undeliverable,
+        AnotherCar, Arrive, Cancel, Cash, End, HandOver, NoShow, Pause, Reach, Replace, Reroute,
+        Resume, Start, Terminal, Undeliverable,
     };
     match (from, step) {
         (Completed, Cash { .. } | Terminal { .. }) => Ok(Completed),
         (_, Cash { .. } | Terminal { .. }) => Err(Code::CashNotDue),
-        (Completed, Cancel { .. }) => Err(Code::TripAlreadyCompleted),
+        (Completed, Cancel { .. } | AnotherCar) => Err(Code::TripAlreadyCompleted),
         (Completed, _) => Err(Code::TripAlreadyEnded),
         (Cancelled, _) => Err(Code::TripCancelled),
         (_, Reroute(_)) => Ok(from),
         (Assigned | Arrived, Arrive) => Ok(Arrived),
         (Assigned | Arrived, Start { .. }) => Ok(InProgress),
-        (Assigned | Arrived, Cancel { .. }) | (Assigned, Replace) | (Arrived, NoShow) => {
-            Ok(Cancelled)
-        }
+        (Assigned | Arrived, Cancel { .. } | AnotherCar)
+        | (Assigned, Replace)
+        | (Arrived, NoShow) => Ok(Cancelled),
         (Assigned, NoShow) => Err(Code::WaitLonger),
         (
             Assigned | Arrived,
@@ -187,7 +190,7 @@ pub fn next_state(from: TripState, step: &TripStep) -> Result<TripState, Code> {
         (InProgress | Paused, Arrive | Start { .. } | NoShow | Replace) | (Arrived, Replace) => {
             Err(Code::TripAlreadyStarted)
         }
-        (InProgress | Paused, Cancel { .. }) => Err(Code::CannotCancelInProgress),
+        (InProgress | Paused, Cancel { .. } | AnotherCar) => Err(Code::CannotCancelInProgress),
         (InProgress, Resume | Undeliverable) => Err(Code::TripNotPaused),
         (Paused, Pause | Reach { .. }) => Err(Code::TripAlreadyPaused),
     }
@@ -214,8 +217,8 @@ pub struct Stamp {
     pub region: RegionId,
 }
 
-/// Applies a step to a trip. The trip's rider may only change the route or cancel. Its driver may
-/// take every step except `Replace`, and staff may take all steps.
+/// Applies a step to a trip. The trip's rider may only change the route, cancel, or ask for another
+/// car. Its driver may take every step that does not replace them, and staff may take all steps.
 ///
 /// A refused step changes nothing, except that a wrong PIN counts towards [`CODE_ATTEMPTS_MAX`].
 pub fn step(
@@ -272,10 +275,17 @@ fn authorize(trip: &Trip, step: &TripStep, initiator: StepInitiator) -> Result<(
     match initiator.by {
         Initiator::System => Ok(()),
         Initiator::Driver if initiator.driver != Some(trip.driver) => Err(Code::UnauthorizedDriver),
-        Initiator::Driver if *step == TripStep::Replace => Err(Code::Unauthorized),
+        Initiator::Driver if matches!(step, TripStep::Replace | TripStep::AnotherCar) => {
+            Err(Code::Unauthorized)
+        }
         Initiator::Driver => Ok(()),
         Initiator::Rider if initiator.rider != Some(trip.rider) => Err(Code::Unauthorized),
-        Initiator::Rider if matches!(step, TripStep::Reroute(_) | TripStep::Cancel { .. }) => {
+        Initiator::Rider
+            if matches!(
+                step,
+                TripStep::Reroute(_) | TripStep::Cancel { .. } | TripStep::AnotherCar
+            ) =>
+        {
             Ok(())
         }
         Initiator::Rider => Err(Code::UnauthorizedDriver),
@@ -307,12 +317,19 @@ fn apply_step(
             backdating::begin_meters(trip, initiator.car.report.unwrap_or_default(), at);
         }
         TripStep::Cancel { reason } => {
-            let is_there = initiator.car.at.is_some_and(|car| meter::is_at(trip.pickup.point, car));
-            trip.was_away = trip.state == TripState::Arrived
-                && waiting::needs_position(trip, &trip.pickup)
-                && !is_there;
-
+            note_car_at_cancellation(trip, initiator.car, at);
             return Ok(reason.clone());
+        }
+        TripStep::AnotherCar => {
+            let is_silent = initiator.car.is_silent == Some(true);
+            let has_arrived = trip.state == TripState::Arrived && !is_away(trip, initiator.car);
+            if initiator.by == Initiator::Rider
+                && !pickup::is_overdue(trip, is_silent, has_arrived, at)
+            {
+                return Err(Code::WaitLonger);
+            }
+            note_car_at_cancellation(trip, initiator.car, at);
+            return Ok(Some(Reason::DriverDelayed));
         }
         TripStep::End(ending) => {
             let end =
@@ -355,6 +372,24 @@ fn apply_step(
         | TripStep::Terminal { .. } => {}
     }
     Ok(None)
+}
+
+/// Returns true if the driver has reported their arrival, but the car is not at the pickup.
+fn is_away(trip: &Trip, car: CarLocation) -> bool {
+    let is_there = car.at.is_some_and(|car| meter::is_at(trip.pickup.point, car));
+    trip.state == TripState::Arrived && waiting::needs_position(trip, &trip.pickup) && !is_there
+}
+
+/// Stores the facts on which the fee for a cancellation depends, and whether the car may have the
+/// rider. Below feature level 3, `is_silent` is `None`.
+fn note_car_at_cancellation(trip: &mut Trip, car: CarLocation, at: WallMs) {
+    trip.was_away = is_away(trip, car);
+    let Some(is_silent) = car.is_silent else { return };
+    let is_there = car.at.is_some_and(|car| pickup::is_at(trip, car));
+    pickup::edit_notes(trip, |notes| {
+        notes.was_silent = is_silent;
+        notes.stood_at = notes.stood_at.or(is_there.then_some(at));
+    });
 }
 
 /// Checks the proof that ends a delivery, and stores its reference or counts a wrong code. Returned
@@ -459,15 +494,14 @@ pub fn add_live_position(trip: &mut Trip, seen: LivePosition, at: WallMs) {
 pub fn cancellation_fee(
     mut trip: Trip,
     booking: &Booking,
-    car: Option<Point>,
+    car: CarLocation,
     stamp: Stamp,
 ) -> Result<u64, Code> {
-    let car = CarLocation { at: car, ..CarLocation::default() };
     let initiator =
         StepInitiator { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
     let cancel = TripStep::Cancel { reason: None };
     step(&mut trip, &cancel, initiator, stamp, &mut Vec::new())?;
-    let bill = trip.bill.filter(|_| !fare::was_driver_late(&trip, booking));
+    let bill = trip.bill.filter(|_| !fare::is_rider_excused(&trip, booking));
     Ok(bill.map_or(0, |bill| bill.total_minor()))
 }
 

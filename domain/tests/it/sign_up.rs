@@ -1,11 +1,11 @@
 //! Which record a sign-up opens, for honest people and for others.
 
-use domain::logins::sign_up::{Answers, Choice, choose_rider};
-use proto::record::Rider;
+use domain::logins::sign_up::{Answers, Choice, FailedAttempts, choose_rider};
 use proto::record::logins::{Generation, Logins};
 use proto::record::payments::{Card, Standing, Unpaid};
 use proto::record::rides::rider::LastTrip;
-use proto::{BookingId, RiderId, TripId, WallMs};
+use proto::record::{Phone, Rider};
+use proto::{BookingId, MonoMs, RiderId, Scope, Tenant, TripId, WallMs};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 const NOW: WallMs = WallMs(1_000 * DAY_MS);
@@ -57,7 +57,7 @@ const fn named(name: &str) -> Answers<'_> {
     Answers { name, card_last4: None, is_new: false }
 }
 
-const JOSE: Answers<'_> = named("José");
+const JOSE: Answers<'_> = named("José-Luís Prado");
 const JOSE_WITH_DIGITS: Answers<'_> = Answers { card_last4: Some("4242"), ..JOSE };
 const NEWCOMER: Answers<'_> = Answers { is_new: true, ..named("Mia") };
 
@@ -66,8 +66,10 @@ fn register(previous_holders: &[RiderId]) -> Choice {
 }
 
 #[test]
-fn the_first_name_opens_a_record_without_a_card_in_any_spelling() {
-    for name in ["José", "jose", "JOSE LUIS", "Jose\u{301} P.", "José,"] {
+fn the_whole_name_opens_a_record_without_a_card_in_any_spelling() {
+    for name in
+        ["jose luis prado", "JOSELUIS PRADO", "Prado, Jose\u{301} Luís", "Dr José L. Luís Prado"]
+    {
         assert_eq!(choose(&[&[]], named(name)), Choice::Open(FIRST), "{name}");
     }
     for money in [WALLET, OVERDRAWN, UNPAID] {
@@ -76,7 +78,7 @@ fn the_first_name_opens_a_record_without_a_card_in_any_spelling() {
     let titled: Change = |rider, _| rider.name = "Mrs. J. Prado".into();
     assert_eq!(choose(&[&[titled]], named("Mrs J Jones")), Choice::WrongName);
     assert_eq!(choose(&[&[titled]], named("Prado")), Choice::Open(FIRST));
-    for name in ["Prado", "Jos", "Mia", "..."] {
+    for name in ["Prado", "José", "José-Luís", "Mia", "..."] {
         assert_eq!(choose(&[&[RECENT_RIDE]], named(name)), Choice::WrongName, "{name}");
     }
 }
@@ -86,6 +88,7 @@ fn a_record_with_a_card_needs_its_name_and_its_digits() {
     let with_card = |answers| choose(&[&[CARD, RECENT_RIDE]], answers);
     assert_eq!(with_card(JOSE), Choice::AskForDigits);
     assert_eq!(with_card(JOSE_WITH_DIGITS), Choice::Open(FIRST));
+    assert_eq!(with_card(Answers { name: "José", ..JOSE_WITH_DIGITS }), Choice::Open(FIRST));
     assert_eq!(with_card(Answers { card_last4: Some("1234"), ..JOSE }), Choice::WrongDigits);
     assert_eq!(with_card(Answers { name: "Mia", ..JOSE_WITH_DIGITS }), Choice::WrongName);
     assert_eq!(with_card(Answers { is_new: true, ..JOSE }), Choice::ReferToOffice);
@@ -134,4 +137,45 @@ fn a_second_record_escapes_no_debt() {
     let both: [&[Change]; 2] = [&[CALLER, RECENT_RIDE], &[UNPAID]];
     assert_eq!(choose(&both, JOSE), Choice::Open(SECOND));
     assert_eq!(choose(&both, NEWCOMER), Choice::ReferToOffice);
+}
+
+#[test]
+fn the_next_holder_of_a_number_does_not_get_the_record_of_a_namesake() {
+    let namesakes: [(Change, &str); 3] = [
+        (|rider, _| rider.name = "Maria Silva".into(), "Maria Fernandes"),
+        (|rider, _| rider.name = "Kim Minsu".into(), "Kim Jiwoo"),
+        (|rider, _| rider.name = "Frau Meier".into(), "Frau Schulz"),
+    ];
+    for (previous, name) in namesakes {
+        assert_eq!(choose(&[&[previous]], named(name)), Choice::WrongName, "{name}");
+        let newcomer = Answers { is_new: true, ..named(name) };
+        assert_eq!(choose(&[&[previous]], newcomer), register(&[FIRST]), "{name}");
+        assert_eq!(choose(&[&[previous, WALLET]], newcomer), Choice::ReferToOffice, "{name}");
+    }
+    assert_eq!(choose(&[&[]], Answers { is_new: true, ..JOSE }), register(&[FIRST]));
+}
+
+#[test]
+fn a_caller_whom_the_desk_knows_by_their_surname_gets_their_record() {
+    let mrs_bevan: Change = |rider, logins| {
+        rider.name = "Mrs Bevan".into();
+        logins.sign_up_link_at = None;
+    };
+    let carys = named("Carys Bevan");
+    assert_eq!(choose(&[&[mrs_bevan, WALLET]], carys), Choice::Open(FIRST));
+    let is_new = Answers { is_new: true, ..carys };
+    assert_eq!(choose(&[&[mrs_bevan, RECENT_RIDE]], is_new), Choice::OpenCaller(FIRST));
+    assert_eq!(choose(&[&[mrs_bevan, WALLET]], named("Bevan Jones")), Choice::WrongName);
+}
+
+#[test]
+fn wrong_names_at_one_tenant_do_not_block_the_number_at_another() {
+    let (mut attempts, number) = (FailedAttempts::default(), Phone("+14105550123".into()));
+    let [one, other] = [1, 2].map(|id| Scope::Tenant(Tenant::new(id).unwrap()));
+    let mut limit = |scope, choice| attempts.limit(scope, &number, choice, MonoMs(0));
+    for _ in 0..5 {
+        assert_eq!(limit(one, Choice::WrongName), Choice::WrongName);
+    }
+    assert_eq!(limit(one, Choice::Open(FIRST)), Choice::ReferToOffice);
+    assert_eq!(limit(other, Choice::Open(FIRST)), Choice::Open(FIRST));
 }

@@ -16,6 +16,7 @@ use domain::sos::incident::{self, State, car, is_anonymous, lacks_records, state
 use forwarding::metrics::gauge;
 use proto::quota::Holder;
 use proto::record::Phone;
+use proto::record::people::party::Party;
 use proto::record::sos::incident::{
     Action, DETAIL_MAX, Delivery, DeliveryOutcome, DeliverySequence, EntryKind, Incident, cut,
 };
@@ -73,6 +74,7 @@ fn start_due_actions(sos: &Arc<Sos>) {
     let mut open = BTreeSet::new();
     let mut table = sos.store.table();
     let representative = representative(&table);
+    let newest = newest_by_caller(&table);
     let mut unread = Vec::new();
     let mut cars_to_locate = Vec::new();
     for (id, known) in table.open() {
@@ -95,7 +97,10 @@ fn start_due_actions(sos: &Arc<Sos>) {
         let phone = best_fix(&known.incident).map(|fix| fix.value.point);
         let car = car::last_fix(&known.incident).map(|fix| fix.point);
         let places: Vec<_> = phone.into_iter().chain(car).collect();
-        let recipients = settings.recipients(&places, |service| sos.has_channel(service));
+        let mut recipients = settings.recipients(&places, |service| sos.has_channel(service));
+        if known.incident.party.and_then(|party| newest.get(&party)).is_some_and(|it| it.1 != id) {
+            recipients.centres_with_updates.clear();
+        }
         for due in due(&known.incident, &recipients, ages) {
             if is_spoken_for && due.action == Action::InformSupport {
                 continue;
@@ -143,6 +148,19 @@ fn representative(table: &Table) -> Option<IncidentId> {
         (!deliveries.any(|(action, _)| *action == Action::InformSupport), *id)
     };
     waiting.min_by_key(rank).map(|(id, _)| id)
+}
+
+/// Returns the newest open incident of each caller. Only that one sends updates to dispatch
+/// centres, so that a caller cannot multiply them. One from a revoked token may be a thief's, and
+/// displaces no other.
+fn newest_by_caller(table: &Table) -> BTreeMap<Party, (Option<WallMs>, IncidentId)> {
+    let mut newest = BTreeMap::new();
+    for (id, StoredIncident { incident, .. }) in table.open() {
+        let Some(party) = incident.party else { continue };
+        let rank = (incident.raised_at.filter(|_| incident.revoked_token_at.is_none()), id);
+        newest.entry(party).and_modify(|it| *it = rank.max(*it)).or_insert(rank);
+    }
+    newest
 }
 
 /// Starts to read the records of callers, unless that is under way or has just failed.
@@ -208,9 +226,12 @@ async fn run_action(sos: Arc<Sos>, id: IncidentId, due: Due) {
         Some(_) => Ok(Delivered::Sent),
         None => send_message(&sos, id, &due).await,
     };
+    if let Ok(sent @ Delivered::Queued(_)) = &result {
+        tokio::spawn(note_undelivered(Arc::clone(&sos), id, due.clone(), *sent));
+    }
     let Due { action, recipient, turn, .. } = due;
     let (outcome, detail) = match &result {
-        Ok(Delivered::Sent) => (DeliveryOutcome::Sent, String::new()),
+        Ok(Delivered::Sent | Delivered::Queued(_)) => (DeliveryOutcome::Sent, String::new()),
         Ok(Delivered::Confirmed) => (DeliveryOutcome::Confirmed, String::new()),
         Err(error) => (DeliveryOutcome::Failed, cut(&error.to_string(), DETAIL_MAX).to_owned()),
     };
@@ -250,6 +271,29 @@ async fn run_action(sos: Arc<Sos>, id: IncidentId, due: Due) {
                 attempt.next_at = Some(sos.clock.mono().plus_ms(RETRY_DELAYS_MS[0]));
             }
         }
+    }
+}
+
+/// Counts an SMS that was accepted but not delivered. If it was for a contact, the incident gets a
+/// note, so that an agent calls them. Support is informed again anyway, until somebody responds.
+async fn note_undelivered(sos: Arc<Sos>, id: IncidentId, due: Due, sent: Delivered) {
+    let Some(error) = sos.channels.undelivered(None, sent).await else { return };
+    let Due { action, recipient, turn, .. } = due;
+    sos.metrics.count_delivery(action.as_str(), outcome_label(DeliveryOutcome::Failed));
+    if action != Action::InformContact {
+        return;
+    }
+    let delivery = Delivery {
+        node: sos.node(),
+        action,
+        recipient,
+        // Within one turn, a success outranks a failure. A later turn also rules out a repeat.
+        turn: DeliverySequence { number: turn.number + 1, ..turn },
+        outcome: DeliveryOutcome::Failed,
+        detail: cut(&error.to_string(), DETAIL_MAX).to_owned(),
+    };
+    if let Err(refusal) = sos.write(id, |_| Ok(vec![EntryKind::Delivery(delivery)])).await {
+        tracing::warn!(incident = %id, error = %refusal, "failed to record an undelivered SMS");
     }
 }
 

@@ -147,6 +147,8 @@ pub(crate) type ListCursor = (bool, WallMs, IncidentId);
 pub trait Firm: Send + Sync {
     /// Returns the country at a position. Falls back to the country of the firm's first city.
     fn country(&self, at: Option<Point>) -> Country;
+    /// Returns the name of the firm's city that contains a position.
+    fn city_name(&self, at: Point) -> Option<String>;
     /// Returns the SMS to an emergency contact, in the language of the caller or else of the city.
     fn contact_text(&self, message: &ContactMessage) -> String;
     /// Returns the URL of a tracking link. `None` if the firm has no public address.
@@ -570,7 +572,9 @@ impl Sos {
         let plus_code = proto::plus_code::plus_code(at);
         let found = self.roads.get().and_then(|roads| roads.address(at));
         let (street, between) = found.map(|it| (it.street, it.between)).unzip();
-        api::IncidentAddress { street, between: between.unwrap_or_default(), plus_code }
+        let town = self.roads.get().and_then(|roads| roads.town(at));
+        let town = town.or_else(|| self.firm.city_name(at));
+        api::IncidentAddress { street, between: between.unwrap_or_default(), town, plus_code }
     }
 }
 

@@ -6,17 +6,19 @@
 
 use super::Sos;
 use domain::notifications::describe_vehicle;
+use domain::rides::trip::pickup::RECENT_TRIP_MS;
 use domain::seeded_bugs::SeededBug;
-use domain::sos::incident;
+use domain::sos::incident::{self, car};
 use futures_util::future::try_join_all;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
+use proto::record::Trip;
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Caller, DETAIL_MAX, EntryKind, cut};
-use proto::record::{Trip, TripState};
 use proto::rpc::{Context, GetBooking, GetDriver, GetReach, GetRider, GetTrip, Router};
 use proto::{IncidentId, Scope, WallMs};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -27,9 +29,8 @@ pub(crate) const READ_CONTEXT: Context =
 /// How long the records wait for the car's position. The first messages should have both, but a
 /// silent node must not cost them the caller's name.
 const FIRST_CAR_LOOKUP_TIMEOUT: Duration = Duration::from_millis(200);
-/// A trip that has ended still belongs to an emergency for this long, in milliseconds. A rider may
-/// press the button after they have got out.
-const RECENT_TRIP_MS: u64 = 30 * 60 * 1_000;
+/// Stands between the vehicles, and between the plates, of a caller with several cars.
+pub(crate) const CAR_SEPARATOR: &str = " / ";
 /// An ended trip that began this long ago is not read, in milliseconds. Nodes keep a day at least.
 const TRIP_AGE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -74,7 +75,7 @@ async fn read(
     now: WallMs,
 ) -> Result<Caller, Refusal> {
     let context = READ_CONTEXT;
-    let (name, vehicle, trips): (_, _, Vec<_>) = match party {
+    let (name, vehicle, trips): (_, _, BTreeSet<_>) = match party {
         Party::Rider(rider) => {
             let rider = router.request(GetRider { rider }, context).await?;
             let open = rider.active.iter().chain(&rider.beside);
@@ -84,7 +85,10 @@ async fn read(
             // An old trip is of no use, and reading it could wait for the archive database.
             let last = rider.last_trip.map(|last| last.trip);
             let last = last.filter(|trip| now.since(trip.created_at()) < TRIP_AGE_MAX_MS);
-            (rider.name, None, rides.filter_map(|ride| ride.trip).chain(last).collect())
+            let lost = rider.lost_trips.into_iter().flatten();
+            let lost = lost.filter(|(_, ended_at)| now.since(*ended_at) <= RECENT_TRIP_MS);
+            let current = rides.filter_map(|ride| ride.trip);
+            (rider.name, None, current.chain(last).chain(lost.map(|(trip, _)| trip)).collect())
         }
         Party::Driver(driver) => {
             let driver = router.request(GetDriver { driver }, context).await?;
@@ -121,19 +125,13 @@ async fn read(
     })
 }
 
-/// Returns what the trips of a caller say about them. A rider can have several cars under way, and
-/// sit in any of them, so the result lists all. The likeliest trip is first, and gives the other
-/// details: the one that the phone names, or else one with a passenger on board.
-fn caller_from_trips(mut trips: Vec<Trip>, party: Party, named: &str) -> Caller {
-    let is_named = |trip: &Trip| trip.id.to_string() == named;
-    if trips.iter().any(|trip| !trip.state.is_over()) {
-        trips.retain(|trip| !trip.state.is_over() || is_named(trip));
-    }
-    let is_aboard = |trip: &Trip| matches!(trip.state, TripState::InProgress | TripState::Paused);
-    trips.sort_by_cached_key(|trip| (!is_named(trip), !is_aboard(trip)));
+/// Returns what the trips of a caller say about them. A rider can sit in any of their recent cars,
+/// so the result lists all. The likeliest trip is first, and gives the other details.
+fn caller_from_trips(trips: Vec<Trip>, party: Party, named: &str) -> Caller {
+    let trips = car::likeliest_first(trips, named.parse().ok());
     let add = |first: Caller, next: Caller| Caller {
-        vehicle: detail(&format!("{} / {}", first.vehicle, next.vehicle)),
-        plate: detail(&format!("{} / {}", first.plate, next.plate)),
+        vehicle: detail(&[first.vehicle, next.vehicle].join(CAR_SEPARATOR)),
+        plate: detail(&[first.plate, next.plate].join(CAR_SEPARATOR)),
         ..first
     };
     trips.iter().map(|trip| caller_from_trip(trip, party)).reduce(add).unwrap_or_default()
@@ -153,8 +151,8 @@ pub(crate) fn caller_from_trip(trip: &Trip, party: Party) -> Caller {
         phone: phone.clone().unwrap_or_default(),
         other_name: Private(detail(other_name)),
         trip: trip.id.to_string(),
-        vehicle: detail(&describe_vehicle(vehicle)),
-        plate: detail(&vehicle.plate),
+        vehicle: detail(&describe_vehicle(vehicle).replace(CAR_SEPARATOR, "/")),
+        plate: detail(&vehicle.plate.replace(CAR_SEPARATOR, "/")),
         destination: Private(
             trip.destination.as_ref().map(|it| detail(&it.address)).unwrap_or_default(),
         ),

@@ -1,5 +1,6 @@
 //! What people read about an incident: voice tasks of agents, and messages.
 
+use super::records::CAR_SEPARATOR;
 use api::IncidentAddress;
 use connectors::notifications::links::defang_links;
 use domain::sos::incident::{self, car};
@@ -58,17 +59,18 @@ impl Sighting {
 
     /// Returns the place for an agent to read aloud.
     fn in_words(&self) -> String {
-        let IncidentAddress { street, between, plus_code } = &self.address;
+        let IncidentAddress { street, between, town, plus_code } = &self.address;
         let between = match &between[..] {
             [] => String::new(),
             [one] => format!(" near {one}"),
             [one, other, ..] => format!(" between {one} and {other}"),
         };
         let street = street.as_ref().map_or(String::new(), |street| format!("{street}{between}, "));
+        let town = town.as_ref().map_or(String::new(), |town| format!("{town}, "));
         let accuracy = self.accuracy().map_or(String::new(), |it| format!(", accurate to {it}"));
         let age = self.age().map_or(String::new(), |it| format!(", measured {it} ago"));
         let coordinates = coordinates(self.point);
-        format!("{street}plus code {plus_code}, coordinates {coordinates}{accuracy}{age}")
+        format!("{street}{town}plus code {plus_code}, coordinates {coordinates}{accuracy}{age}")
     }
 }
 
@@ -110,25 +112,57 @@ impl<'a> TextContext<'a> {
         self.phone_sighting().map_or_else(|| "an unknown place".to_owned(), |it| it.in_words())
     }
 
-    /// Returns a sentence about the place of the car, for staff; empty if that is unknown.
-    fn car_place(&self) -> String {
-        let Some(fix) = car::last_fix(self.incident) else { return String::new() };
-        let sighting = Sighting {
+    fn car_sighting(&self) -> Option<Sighting> {
+        car::last_fix(self.incident).map(|fix| Sighting {
             point: fix.point,
             address: (self.context.address)(fix.point),
             accuracy_m: fix.accuracy_m,
             age_ms: self.context.now.since(fix.measured_at),
-        };
-        format!(" The car was last at {}.", sighting.in_words())
+        })
     }
 
-    /// Returns a sentence about the car; empty if it is unknown.
-    fn car(&self) -> String {
+    /// Returns a sentence about the place of the car, for staff; empty if that is unknown.
+    fn car_place(&self) -> String {
+        let sentence = |car: Sighting| format!(" The car was last at {}.", car.in_words());
+        self.car_sighting().map(sentence).unwrap_or_default()
+    }
+
+    /// Returns what an agent tells the police. They drive to the first place that they hear, so the
+    /// car comes first if the ride is under way, the phone's position is old, and the car's is
+    /// newer.
+    fn for_police(&self) -> String {
+        let (who, cars) = (self.caller_name(), self.cars());
+        let is_aboard = car::last_fix(self.incident).is_some_and(|fix| fix.on_trip);
+        match (self.phone_sighting(), self.car_sighting().filter(|_| is_aboard)) {
+            (phone, Some(car))
+                if phone.as_ref().is_none_or(|it| it.age().is_some() && it.age_ms > car.age_ms) =>
+            {
+                let phone = phone.map(|it| format!(" Their phone was last at {}.", it.in_words()));
+                let (car, phone) = (car.in_words(), phone.unwrap_or_default());
+                format!("{who} needs help, and may be in a car at {car}.{cars}{phone}")
+            }
+            _ => format!("{who} needs help at {}.{cars}{}", self.place(), self.car_place()),
+        }
+    }
+
+    /// Returns a sentence about the likeliest car, and one about the others; empty if none is
+    /// known.
+    fn cars(&self) -> String {
         let Some(Caller { vehicle, plate, .. }) = self.caller() else { return String::new() };
-        let parts = [vehicle.clone(), format!("plate {plate}")];
-        let known = parts.into_iter().zip([vehicle, plate]).filter(|(_, value)| !value.is_empty());
-        let known: Vec<String> = known.map(|(part, _)| part).collect();
-        if known.is_empty() { String::new() } else { format!(" Car: {}.", known.join(", ")) }
+        let mut vehicles = vehicle.split(CAR_SEPARATOR);
+        let mut cars = plate.split(CAR_SEPARATOR).filter_map(|plate| {
+            match (vehicles.next().unwrap_or_default(), plate) {
+                ("", "") => None,
+                (vehicle, "") => Some(vehicle.to_owned()),
+                ("", plate) => Some(format!("plate {plate}")),
+                (vehicle, plate) => Some(format!("{vehicle}, plate {plate}")),
+            }
+        });
+        let Some(first) = cars.next() else { return String::new() };
+        match cars.collect::<Vec<_>>().join("; ").as_str() {
+            "" => format!(" Car: {first}."),
+            others => format!(" Car: {first}. They may also be in: {others}."),
+        }
     }
 
     /// Returns the number of the caller; empty if it is unknown, or if nobody may call it.
@@ -149,9 +183,7 @@ impl<'a> TextContext<'a> {
         };
         match action {
             Action::CallCentre => {
-                let car = self.car();
-                let read = format!("{who} needs help at {place}.{car}{car_place}{quiet}");
-                (self.context.agent_dial.to_owned(), read)
+                (self.context.agent_dial.to_owned(), format!("{}{quiet}", self.for_police()))
             }
             Action::FindCaller => {
                 let read = format!(
@@ -233,7 +265,7 @@ mod tests {
 
     use proto::record::Phone;
     use proto::record::notifications::Private;
-    use proto::record::sos::incident::{Fix, Numbered};
+    use proto::record::sos::incident::{CarFix, Fix, Numbered};
 
     #[test]
     fn a_place_of_two_hours_ago_goes_out_with_its_age_and_accuracy() {
@@ -245,13 +277,20 @@ mod tests {
             incident::add(&mut incident, &entry);
         }
         let address =
-            IncidentAddress { street: None, between: Vec::new(), plus_code: "8CHH49XQ+RJR".into() };
+            IncidentAddress { plus_code: "8CHH49XQ+RJR".into(), ..IncidentAddress::default() };
         let context = Context { address: &|_| address.clone(), agent_dial: "112", now };
         let texts = TextContext::new(&incident, &context);
         let (_, read) = texts.task(Action::CallCentre);
         assert!(read.ends_with("-8.61100, accurate to 3000 m, measured 120 min ago."), "{read}");
         let told = texts.for_contact().values;
         assert!(told["place"].ends_with("+/-3000 m") && told["age"] == "120 min", "{told:?}");
+
+        let point = Point::from_degrees(41.2, -8.6).unwrap();
+        let driver = proto::DriverId::from_raw(1);
+        incident.car =
+            Some(CarFix { taps: 1, measured_at: now, driver, point, accuracy_m: 0, on_trip: true });
+        let (_, read) = TextContext::new(&incident, &context).task(Action::CallCentre);
+        assert!(read.find("41.20000").unwrap() < read.find("41.14960").unwrap(), "{read}");
     }
 
     #[test]
@@ -269,6 +308,7 @@ mod tests {
         let address = IncidentAddress {
             street: Some("Main Street".into()),
             between: vec!["First".into(), "Second".into()],
+            town: Some("Porto".into()),
             plus_code: "8CHH49XQ+RJR".into(),
         };
         let point = Point::from_degrees(41.149_6, -8.611).unwrap();
@@ -282,7 +322,7 @@ mod tests {
         assert_eq!(dial, "112");
         assert_eq!(
             read,
-            "Ada needs help at Main Street between First and Second, plus code 8CHH49XQ+RJR, \
+            "Ada needs help at Main Street between First and Second, Porto, plus code 8CHH49XQ+RJR, \
              coordinates 41.14960,-8.61100. Car: plate H 1."
         );
         assert_eq!(task(&incident, None, Action::FindCaller).0, "42");

@@ -1,4 +1,4 @@
-//! Remembers the riders' devices that a leader has recently confirmed, so that a node without a
+//! Remembers the devices that a leader has recently confirmed, so that a node without a
 //! current replica need not ask for each read.
 
 use crate::auth::TokenError;
@@ -15,7 +15,7 @@ const CACHE_TTL_MS: u64 = 10_000;
 /// Maximum number of cached devices, at some 50 bytes each. Further ones ask for each read.
 const CACHED_DEVICES_MAX: usize = 65_536;
 
-/// A rider's device, as its token names it.
+/// A rider's or driver's device, as its token names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Device {
     pub(crate) person: Person,

@@ -1,23 +1,36 @@
-//! Refuses a rider's device that was removed, but whose 12-hour token is still valid.
+//! Refuses a rider's device that was removed, but whose 12-hour token is still valid, and the
+//! positions of a driver's device that is not in their car.
 //!
 //! A sign-up or a new phone number removes a rider's devices. That happens too often for the
 //! cluster-wide revocation list, so these checks read the rider's partition instead. A write asks
 //! its leader. A read looks at this node's replica, and asks the leader only if that leaves a
 //! doubt. Only the leader's response refuses a device, because a replica may not know a new one.
 
-use crate::auth::Identity;
+use crate::auth::{Identity, VerifiedToken};
 use crate::device_cache::{Device, refuse_removed};
 use crate::extractors::REQUEST_TIMEOUT_MS;
 use crate::principal::Principal;
 use crate::state::HttpState;
-use domain::logins::{DeviceStatus, device_status};
-use proto::code::Refusal;
-use proto::rpc::GetLogins;
+use domain::logins::{DeviceStatus, device_status, has_device, has_other_car_device};
+use proto::code::{Code, Refusal};
+use proto::record::command::Command;
+use proto::record::logins::{Logins, LoginsChange};
+use proto::rpc::{GetLogins, Submit};
+
+/// How long a position waits for the leader to say which device is in the car, in milliseconds.
+const CAR_DEVICE_TIMEOUT_MS: u32 = 200;
 
 impl Device {
-    /// Returns `None` for all but riders, and for the token of an identity provider.
-    fn of(principal: &Principal) -> Option<Self> {
-        let token = principal.token().filter(|it| matches!(it.identity, Identity::Rider(_)))?;
+    fn of_rider(principal: &Principal) -> Option<Self> {
+        Self::of(principal.token().filter(|it| matches!(it.identity, Identity::Rider(_)))?)
+    }
+
+    fn of_driver(principal: &Principal) -> Option<Self> {
+        Self::of(principal.token().filter(|it| matches!(it.identity, Identity::Driver(_)))?)
+    }
+
+    /// Returns `None` for the token of an identity provider.
+    fn of(token: &VerifiedToken) -> Option<Self> {
         Some(Self {
             person: token.grant.holder,
             invited_at: token.device_invited_at?,
@@ -31,23 +44,27 @@ impl Device {
         Some(device_status(&logins, self.invited_at, self.generation))
     }
 
+    async fn read_logins(self, http: &HttpState, timeout_ms: u32) -> Result<Logins, Refusal> {
+        let context = http.router.internal_context(timeout_ms);
+        http.router.send(GetLogins { person: self.person }, context).await.result
+    }
+
     async fn ask_leader(self, http: &HttpState) -> Result<DeviceStatus, Refusal> {
-        let context = http.router.internal_context(REQUEST_TIMEOUT_MS);
-        let logins = http.router.send(GetLogins { person: self.person }, context).await.result?;
+        let logins = self.read_logins(http, REQUEST_TIMEOUT_MS).await?;
         Ok(device_status(&logins, self.invited_at, self.generation))
     }
 }
 
 /// Fails with `UNAUTHENTICATED` if the caller's device was removed before this call.
 pub async fn check_write(http: &HttpState, principal: &Principal) -> Result<(), Refusal> {
-    let Some(device) = Device::of(principal) else { return Ok(()) };
+    let Some(device) = Device::of_rider(principal) else { return Ok(()) };
     refuse_removed(device.ask_leader(http).await?)
 }
 
 /// Like [`check_write`], but may miss a removal of the last seconds. It sends no message if this
 /// node's replica is in sync and has the device.
 pub async fn check_read(http: &HttpState, principal: &Principal) -> Result<(), Refusal> {
-    let Some(device) = Device::of(principal) else { return Ok(()) };
+    let Some(device) = Device::of_rider(principal) else { return Ok(()) };
     let local = device.local_status(http);
     if local == Some(DeviceStatus::SignedIn) && http.host.is_in_sync(device.person.slot()) {
         return Ok(());
@@ -58,6 +75,45 @@ pub async fn check_read(http: &HttpState, principal: &Principal) -> Result<(), R
 /// Returns true if an open stream must end. Without a replica, this node asks nobody: a stream
 /// follows only the booking for which it was opened, and ends after a minute anyway.
 pub(crate) async fn ends_stream(http: &HttpState, principal: &Principal) -> bool {
-    let local = Device::of(principal).and_then(|device| device.local_status(http));
+    let local = Device::of_rider(principal).and_then(|device| device.local_status(http));
     local == Some(DeviceStatus::Removed) && Box::pin(check_write(http, principal)).await.is_err()
+}
+
+/// Fails with `OTHER_DEVICE` if the caller is a driver's device, and another one is in the car. It
+/// sends no message if this node's replica admits the device. Without any answer, the device is
+/// admitted, because a car without positions is worse than one that jumps.
+pub async fn check_in_car(http: &HttpState, principal: &Principal) -> Result<(), Refusal> {
+    let Some(device) = Device::of_driver(principal) else { return Ok(()) };
+    // The cache knows only whether a device is removed. For positions, one outside the car is.
+    let status = |logins: Logins| {
+        let is_outside = has_other_car_device(&logins, device.invited_at);
+        if is_outside { DeviceStatus::Removed } else { DeviceStatus::SignedIn }
+    };
+    let local = http.host.local_logins(device.person).map_or(DeviceStatus::Unknown, status);
+    if local == DeviceStatus::SignedIn {
+        return Ok(());
+    }
+    let ask_leader = async { device.read_logins(http, CAR_DEVICE_TIMEOUT_MS).await.map(status) };
+    let checked = http.devices.check(device, Some(local), http.clock.mono(), ask_leader);
+    Box::pin(checked).await.map_err(|_| Code::OtherDevice.into())
+}
+
+/// Makes the caller's device the one in their car, if it is a driver's. That takes a log entry only
+/// if it was another one. The cluster must have feature level 3.
+pub async fn use_in_car(http: &HttpState, principal: &Principal) -> Result<(), Refusal> {
+    let Some(device @ Device { person, invited_at, .. }) = Device::of_driver(principal) else {
+        return Ok(());
+    };
+    let local = http.host.local_logins(person).filter(|_| http.host.is_in_sync(person.slot()));
+    let logins = match local.filter(|logins| logins.car_device == Some(invited_at)) {
+        Some(logins) => logins,
+        None => device.read_logins(http, CAR_DEVICE_TIMEOUT_MS).await?,
+    };
+    if logins.car_device == Some(invited_at) || !has_device(&logins, invited_at) {
+        return Ok(());
+    }
+    let change = LoginsChange::UseInCar { invited_at };
+    let command = Box::new(Command::ChangeLogins { person, change, min_generation: None });
+    let context = http.router.internal_context(REQUEST_TIMEOUT_MS);
+    http.router.send(Submit { command, idempotency: None }, context).await.result.map(drop)
 }

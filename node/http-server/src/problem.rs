@@ -148,6 +148,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::EarlierTripOpen
         | Code::WaitLonger
         | Code::NotAtPlace
+        | Code::OtherDevice
         | Code::ErasureBlocked
         | Code::TripNotOver => StatusCode::CONFLICT,
     }

@@ -18,6 +18,7 @@ mod nodes;
 
 use crate::admin::cluster::ClusterInfo;
 use crate::admin::cluster::state::ClusterState;
+use actors::locate::DriverLocator;
 use api::{LiveExtent, LiveJobs};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -317,7 +318,14 @@ impl LiveMap {
             timeout(Duration::from_millis(JOBS_TIMEOUT_MS.into()), served).await.ok()?.result.ok()
         });
         let pages = join_all(requests).await;
-        jobs::jobs(pages, &self.policy.load(), self.clock.wall())
+        let membership = &self.cluster_info.membership;
+        let locator = router.partitions().map(|partitions| DriverLocator {
+            partitions,
+            membership,
+            router: &**router,
+            context,
+        });
+        jobs::jobs(pages, locator, &self.policy.load_full(), self.clock.wall()).await
     }
 
     /// Queries all members, and waits for `timeout_ms` at most.

@@ -167,6 +167,8 @@ pub(crate) fn message(
         | EventKind::PaymentMethodChanged { .. }
         | EventKind::PassengerChanged { .. }
         | EventKind::JobChanged { .. }
+        | EventKind::DriverOverdue
+        | EventKind::ObjectionRejected
         | EventKind::SafetyCheck { .. } => return Ok(None),
     };
     Ok(Some(Message::new(topic, Some(&booking), content)))

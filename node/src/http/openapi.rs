@@ -69,7 +69,7 @@ endpoints! {
     Offers: DriverNotFound;
     BackUp: UnauthorizedDriver DriverBusy;
     Stream: DriverNotFound;
-    Locate: BadCoordinate;
+    Locate: BadCoordinate OtherDevice;
     Nearby: BadCoordinate;
     Supply: BadCoordinate;
     Book: UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow KeyReused;
@@ -97,7 +97,8 @@ endpoints! {
     CancelTrip: BadCoordinate TripNotFound UnauthorizedDriver Unauthorized CannotCancelInProgress TripAlreadyCompleted TripCancelled KeyReused;
     AnswerSafetyCheck: TripNotFound Unauthorized;
     RateTrip: TripNotFound Unauthorized UnauthorizedDriver RatingClosed KeyReused;
-    Trail: BadCoordinate TripNotFound UnauthorizedDriver;
+    AnotherCar: TripNotFound Unauthorized WaitLonger CannotCancelInProgress TripAlreadyCompleted TripCancelled KeyReused;
+    Trail: BadCoordinate TripNotFound UnauthorizedDriver OtherDevice;
     ReadTrail: TripNotFound;
     Receipt: TripNotFound TripNotOver;
     Meta: DriverNotFound DriverNotSeen;

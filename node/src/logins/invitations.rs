@@ -3,7 +3,6 @@
 //! An invitation goes to a stored phone number. So no role but the operator may both change that
 //! number and invite, or it could sign in as any person.
 
-use super::SMS_TIMEOUT;
 use super::lock_out::{lock_out, min_generation, valid_invitation};
 use super::owner::{Details, LoginOwner};
 use crate::App;
@@ -15,9 +14,7 @@ use axum::response::IntoResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use connectors::notifications::links::append_link;
-use connectors::notifications::{
-    Budget, Channel as _, Failed, Notification, Recipient, Service, TEXT_MAX,
-};
+use connectors::notifications::{Budget, Notification, Recipient, Service, TEXT_MAX};
 use domain::logins::{INVITATION_TTL_MS, INVITATIONS_MAX, next_invitation_in_ms, was_invited};
 use domain::notifications::Message;
 use domain::people::profile::is_same_phone;
@@ -33,7 +30,6 @@ use proto::record::Phone;
 use proto::record::logins::{Digest, LoginsChange, Person};
 use proto::record::people::party::Party;
 use std::collections::BTreeMap;
-use tokio::time::timeout;
 
 /// The random bytes of a code.
 const CODE_BYTES: usize = 16;
@@ -213,14 +209,10 @@ async fn send(
         Notification::new(Recipient::Phone(phone), budget, &words.language, words.text, until);
     sms.tenant = tenant_of(app, person);
     let key = format!("invitation/{:016x}", app.rng.random());
-    match timeout(SMS_TIMEOUT, app.channels.deliver(&key, &sms)).await {
-        // Without a response, the service may have sent it.
-        Ok(Ok(_) | Err(Failed::NoResponse(_))) | Err(_) => Ok(()),
-        Ok(Err(failed)) => {
-            let why = format!("got no SMS, and their earlier invitation has ended: {failed}");
-            Err(Problem::bad_request("person", why))
-        }
-    }
+    super::send_sms(app, &key, &sms).await.map_err(|failed| {
+        let why = format!("got no SMS, and their earlier invitation has ended: {failed}");
+        Problem::bad_request("person", why)
+    })
 }
 
 access!(logins: DISPATCHER | SUPPORT, Filtered);

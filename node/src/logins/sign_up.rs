@@ -20,7 +20,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use connectors::notifications::links::append_link;
 use connectors::notifications::phone_numbers::InternationalNumber;
-use connectors::notifications::{Budget, Channel as _, Failed, Notification, Recipient, TEXT_MAX};
+use connectors::notifications::{Budget, Notification, Recipient, TEXT_MAX};
 use domain::logins::SIGN_UP_TTL_MS;
 use domain::logins::sign_up::{Answers, Choice, choose_rider};
 use domain::notifications::Message;
@@ -38,7 +38,6 @@ use proto::rpc::{Context, GetReach, Submit};
 use proto::{RiderId, Scope, Tenancy};
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use tokio::time::timeout;
 use utoipa::IntoParams;
 
 /// The switch that turns sign-up off on all nodes.
@@ -162,12 +161,9 @@ pub(super) async fn request_link(
     let sms = Notification::new(recipient, Budget::SignUp, &words.language, words.text, until);
     let sms = Notification { tenant: firm.tenant, ..sms };
     let key = format!("sign-up/{:016x}", app.rng.random());
-    match timeout(super::SMS_TIMEOUT, app.channels.deliver(&key, &sms)).await {
-        // Without a response, the service may have sent it.
-        Ok(Ok(_) | Err(Failed::NoResponse(_))) | Err(_) => {
-            app.metrics.notification("sign_up", "sent")
-        }
-        Ok(Err(error)) => {
+    match super::send_sms(&app, &key, &sms).await {
+        Ok(()) => app.metrics.notification("sign_up", "sent"),
+        Err(error) => {
             app.metrics.notification("sign_up", "failed");
             tracing::warn!(%error, "failed to send sign-up link");
             return Err(Problem::bad_request(
@@ -185,9 +181,10 @@ access!(redeem: signed);
 /// The device must store its secret before, because only a repeat with the same secret succeeds. It
 /// then exchanges that secret at `POST /v1/tokens`.
 ///
-/// Numbers get new holders. So the link opens a known rider only if the first word of `name`
-/// matches, and `card_last4` too if they have a saved card. Their other devices are then signed
-/// out. After a 409, the link stays valid for another try.
+/// Numbers get new holders. So the link opens a known rider only if their whole `name` matches,
+/// titles aside. With a saved card, the first name and `card_last4` must match instead. `is_new`
+/// skips these matches. The rider's other devices are signed out. After a 409, the link stays valid
+/// for another try.
 ///
 /// `FORBIDDEN` means that the person must call the office: the number has a ban, has had five wrong
 /// answers today, or has a debt or an active rider that the person has not identified as theirs. A
@@ -274,7 +271,12 @@ impl Redemption<'_> {
             return Err(unread(Code::Retry.into()));
         }
         let choice = choose_rider(&known.riders, answers, app.clock.wall());
-        let choice = app.links.failed_sign_ups.lock().limit(&link.phone, choice, app.clock.mono());
+        let choice = app.links.failed_sign_ups.lock().limit(
+            firm.scope,
+            &link.phone,
+            choice,
+            app.clock.mono(),
+        );
         let name = answers.name.to_owned();
         match choice {
             Choice::Open(rider) => self.remove_other_devices(rider).await.map(|()| rider),

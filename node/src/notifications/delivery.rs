@@ -2,7 +2,7 @@
 //! nothing for certain, so it arrives at most once.
 
 use super::topics::PushGuard;
-use connectors::notifications::{Channel, Failed, Notification};
+use connectors::notifications::{Channel, Delivered, Failed, Notification};
 use proto::units::Clock;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -29,7 +29,7 @@ pub(super) async fn deliver(
     key: &str,
     notification: &Notification,
     turn: &PushGuard<'_>,
-) -> Result<(), DeliveryError> {
+) -> Result<Delivered, DeliveryError> {
     let mut pauses = RETRY_DELAYS_MS.iter();
     loop {
         let left_ms = notification.valid_until.since(clock.wall());
@@ -38,7 +38,7 @@ pub(super) async fn deliver(
         }
         let within = Duration::from_millis(left_ms.min(ATTEMPT_TIMEOUT_MS));
         let failed = match timeout(within, channel.deliver(key, notification)).await {
-            Ok(Ok(_)) => return Ok(()),
+            Ok(Ok(sent)) => return Ok(sent),
             Ok(Err(failed)) => failed,
             Err(_) => Failed::NoResponse("no response in time".to_owned()),
         };
@@ -60,7 +60,7 @@ pub(super) async fn deliver(
 mod tests {
     use super::*;
     use crate::notifications::topics::Topics;
-    use connectors::notifications::{Budget, Delivered, Recipient};
+    use connectors::notifications::{Budget, Recipient};
     use forwarding::clock::SystemClock;
     use ledger::BoxFuture;
     use parking_lot::Mutex;
@@ -141,7 +141,7 @@ mod tests {
             let phone = Recipient::Phone(Phone(String::new()));
             let notification =
                 Notification::new(phone, Budget::Unlimited, "en", String::new(), WallMs(valid_ms));
-            let result = deliver(&service, &clock, "key", &notification, turn).await;
+            let result = deliver(&service, &clock, "key", &notification, turn).await.map(drop);
             let delivered = *service.delivered.lock();
             (result, delivered, clock.wall())
         })

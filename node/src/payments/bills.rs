@@ -6,7 +6,7 @@ use crate::http::openapi;
 use crate::payments::charges::{self, require_idempotency_key, send_to_provider};
 use crate::payments::views;
 use api::input::Check;
-use api::{Empty, NewSettlement, Payment};
+use api::{NewObjection, NewSettlement, Payment};
 use axum::extract::State;
 use axum::http::StatusCode;
 use forwarding::router::Served;
@@ -25,23 +25,25 @@ access!(object: RIDER | GATEWAY | STAFF, Payment);
 ///
 /// A waiting bill loses its deadline in `charge_at_ms`, and waits until the office settles it. A
 /// failed bill remains a debt until then. The payer can still pay either. Staff record an objection
-/// that they get in another way, such as by phone. A repeat changes nothing.
+/// that they get in another way, such as by phone. A repeat changes only the reason. If the office
+/// then settles the bill above 0, the payer gets a message.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/objection",
     operation_id = "object_to_bill",
     tag = "payments",
     params(("id" = PaymentId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
+    request_body = NewObjection,
     responses((status = 200, description = "The payment", body = Payment), openapi::ObjectToBill),
 )]
 pub(crate) async fn object(
     State(app): State<App>,
     call: RequestContext,
     Id(payment): Id<PaymentId>,
-    sent: JsonBody<Empty>,
+    sent: JsonBody<NewObjection>,
 ) -> Reply {
     let known = charges::read(&app, &call, payment).await.value()?;
-    let command = objection(&app, &known.payment)?;
+    let command = objection(&app, &known.payment, sent.value.clone())?;
     let served = app.router.submit(command, call.idempotency(&sent), call.context()).await;
     // The payment exists, so a command misses it only if it is closed and in the archive.
     call.respond(StatusCode::OK, decided_if(Code::PaymentNotFound, served), views::bare_payment)
@@ -49,11 +51,18 @@ pub(crate) async fn object(
 
 /// Returns the command that objects to a bill. Fails with `NOT_READY` for a failed bill while nodes
 /// of 0.1.0 run.
-pub(super) fn objection(app: &App, bill: &proto::record::Payment) -> Result<Command, Refusal> {
+pub(super) fn objection(
+    app: &App,
+    bill: &proto::record::Payment,
+    sent: NewObjection,
+) -> Result<Command, Refusal> {
     if matches!(bill.state, PaymentState::Failed(_)) {
         app.cluster_info.require_level(Level::SECOND)?;
     }
-    Ok(Command::ObjectToBill { payment: bill.id })
+    // During an upgrade, an objection without its reason is better than a refused one.
+    let can_store = app.cluster_info.require_level(Level::THIRD).is_ok();
+    let reason = sent.reason.check("reason")?.filter(|text| can_store && !text.is_empty());
+    Ok(Command::ObjectToBill { payment: bill.id, reason })
 }
 
 access!(settle: SUPPORT | ACCOUNTANT, Payment);

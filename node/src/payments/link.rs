@@ -8,8 +8,7 @@ use crate::http::openapi;
 use crate::links::without_details;
 use crate::payments::charges::PROVIDER_TIMEOUT_MS;
 use crate::payments::{validate, views};
-use crate::people::views::card;
-use api::{LinkedBill, NewPaymentAttempt};
+use api::{CardBrand, LinkedBill, NewObjection, NewPaymentAttempt};
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
@@ -133,16 +132,21 @@ access!(object: signed);
 /// Objects to the bill of a payment link.
 ///
 /// A waiting bill loses its deadline, and a failed one remains a debt. The office then checks it.
-/// The payer can still pay it. A repeat changes nothing.
+/// The payer can still pay it. A repeat changes only the reason.
 #[utoipa::path(
     post,
     path = "/v1/payment-link/objection",
     operation_id = "object_to_linked_bill",
     tag = "payments",
+    request_body = NewObjection,
     responses((status = 200, description = "The bill", body = LinkedBill), openapi::ObjectToLinkedBill),
 )]
-pub(crate) async fn object(State(app): State<App>, link: PaymentLink) -> Reply {
-    let command = super::bills::objection(&app, &link.payment)?;
+pub(crate) async fn object(
+    State(app): State<App>,
+    link: PaymentLink,
+    sent: JsonBody<NewObjection>,
+) -> Reply {
+    let command = super::bills::objection(&app, &link.payment, sent.value)?;
     let context = app.router.internal_context(REQUEST_TIMEOUT_MS);
     let served = app.router.submit(command, None, context).await;
     let objected = super::bills::decided_if(Code::PaymentNotFound, served).result?;
@@ -172,7 +176,7 @@ fn view(app: &App, payment: Payment, trip: Trip) -> LinkedBill {
         charge_at_ms: views::charge_at_ms(state),
         objected: payment.has_open_objection(),
         payment_method: payment.collection.name().to_owned(),
-        card: payment.card.map(card),
+        card: payment.card.map(|card| CardBrand { brand: card.brand }),
         redirect_url: None,
         ended_at_ms: payment.opened_at.0,
         pickup_address: trip.pickup.address,

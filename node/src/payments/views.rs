@@ -33,6 +33,7 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
         review_reason: payment.review.map(review_reason),
         charge_at_ms: charge_at_ms(state),
         objected: payment.has_open_objection(),
+        objection: payment.objection.clone(),
         total_minor,
         billed_minor: payment.billed_minor,
         refunded_minor: refunds.map_or(0, |refunds| refunds.refunded_minor),

@@ -344,13 +344,13 @@ access!(go_online: DRIVER | GATEWAY, Driver);
 /// Puts a driver online, so that they get offers.
 ///
 /// The driver must be verified and not banned. After three minutes without a position, they go
-/// offline again.
+/// offline again. From now on, only this device of the driver sends their positions.
 #[utoipa::path(
     post,
     path = "/v1/drivers/{id}/online",
     tag = "drivers",
     params(("id" = DriverId, Path), openapi::IdempotencyHeader),
-    request_body = Empty,
+    request_body = api::GoOnline,
     responses((status = 200, description = "The driver", body = Driver), openapi::GoOnline),
 )]
 pub(crate) async fn go_online(
@@ -358,14 +358,19 @@ pub(crate) async fn go_online(
     call: RequestContext,
     id: Id<DriverId>,
     version: AppVersion,
-    sent: JsonBody<Empty>,
+    sent: JsonBody<api::GoOnline>,
 ) -> Reply {
     if version.is_sent() {
         let driver = app.router.send(GetDriver { driver: id.0 }, call.context()).await.result;
         // What follows says better why there is no record.
         version.check(&app, driver.ok().map(|driver| driver.city))?;
     }
-    set_duty(app, call, id, sent, true).await
+    redirect::check_driver_region(&app, call.context(), id.0, &mut None).await?;
+    let reply = set_duty(&app, &call, id.0, call.idempotency(&sent), true).await?;
+    if !sent.value.automatic {
+        app.use_device_in_car(&call).await;
+    }
+    Ok(reply)
 }
 
 access!(go_offline: DRIVER | GATEWAY | DISPATCHER, Driver);
@@ -386,25 +391,19 @@ pub(crate) async fn go_offline(
     id: Id<DriverId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    set_duty(app, call, id, sent, false).await
+    set_duty(&app, &call, id.0, call.idempotency(&sent), false).await
 }
 
 async fn set_duty(
-    State(app): State<App>,
-    call: RequestContext,
-    Id(driver): Id<DriverId>,
-    sent: JsonBody<Empty>,
+    app: &App,
+    call: &RequestContext,
+    driver: DriverId,
+    idempotency: Option<Idempotency>,
     online: bool,
 ) -> Reply {
-    if online {
-        redirect::check_driver_region(&app, call.context(), driver, &mut None).await?;
-    }
     let command = Command::SetDuty { driver, online };
-    call.respond(
-        StatusCode::OK,
-        app.router.submit(command, call.idempotency(&sent), call.context()).await,
-        views::driver,
-    )
+    let served = app.router.submit(command, idempotency, call.context()).await;
+    call.respond(StatusCode::OK, served, views::driver)
 }
 
 #[cfg(test)]

@@ -52,7 +52,9 @@ pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal>
         unpaid_payment_ids: payment_ids(|it| {
             matches!(it, Standing::Charging { .. } | Standing::Debt)
         }),
-        waiting_payment_ids: payment_ids(|it| it == Standing::Waiting),
+        waiting_payment_ids: payment_ids(|it| {
+            matches!(it, Standing::Waiting | Standing::UncheckedCash)
+        }),
         daily_allowance_minor: profile.daily_allowance_minor,
         balances,
     })

@@ -12,11 +12,11 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::matching::dispatch::Prospect;
 use domain::positions::validate::correct_future_times;
-use http_server::access;
 use http_server::extractors::{Id, JsonBody, OneOrMany, QueryParams, RequestContext};
 use http_server::problem::Problem;
 use http_server::reader::{DataKind, Reader};
 use http_server::response::{Json, Reply};
+use http_server::{access, devices};
 use proto::code::Refusal;
 use proto::record::Key;
 use proto::record::positions::cell::{Candidate, Ping, PingCounts, StatusFilter};
@@ -61,7 +61,7 @@ pub(crate) async fn locate(
         call.check_visible(Key::Driver(fix.driver_id))?;
         call.identity().require_driver_access(fix.driver_id)?;
     }
-    apply(&app, positions.iter().map(|each| ping(&each.fix, each.driver_id))).await
+    apply(&app, &call, positions.iter().map(|each| ping(&each.fix, each.driver_id))).await
 }
 
 access!(locate_one: DRIVER | GATEWAY, Driver, unaudited, untraced);
@@ -69,6 +69,9 @@ access!(locate_one: DRIVER | GATEWAY, Driver, unaudited, untraced);
 ///
 /// Drivers' apps send positions over their WebSocket instead, which costs less.
 /// Searches ignore positions older than ten seconds (`fresh_ms` of the policy).
+///
+/// A driver can be signed in on several devices. The one on which they last went online, accepted
+/// an offer or took a step is in the car. The others get `OTHER_DEVICE`.
 #[utoipa::path(
     post,
     path = "/v1/drivers/{id}/location",
@@ -80,17 +83,24 @@ access!(locate_one: DRIVER | GATEWAY, Driver, unaudited, untraced);
 )]
 pub(crate) async fn locate_one(
     State(app): State<App>,
+    call: RequestContext,
     Id(driver): Id<DriverId>,
     sent: JsonBody<Fix>,
 ) -> Reply {
-    apply(&app, std::iter::once(ping(&sent.value, driver))).await
+    apply(&app, &call, std::iter::once(ping(&sent.value, driver))).await
 }
 
-async fn apply(app: &App, all: impl Iterator<Item = Result<Ping, Problem>>) -> Reply {
+async fn apply(
+    app: &App,
+    call: &RequestContext,
+    all: impl Iterator<Item = Result<Ping, Problem>>,
+) -> Reply {
     let mut checked = CheckedPings::of(all)?;
+    devices::check_in_car(&app.http, call).await?;
     correct_future_times(app.clock.wall(), &mut checked.pings);
     let PingCounts { applied, stale, refused, lost } = app.pings.apply(&checked.pings).await;
-    let counts = FixCounts { applied, stale, refused: refused + lost + checked.refused };
+    let counts =
+        FixCounts { applied, stale, refused: refused + lost + checked.refused, reason: None };
     Ok((StatusCode::ACCEPTED, Json(counts)).into_response())
 }
 

@@ -15,6 +15,7 @@ use api::{FixCounts, NewTrackerKey, TrackerKey};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use domain::logins::has_other_car_device;
 use domain::positions::index::TRACKER_FRESH_MS;
 use domain::positions::validate::correct_future_times;
 use http_server::access;
@@ -80,7 +81,8 @@ access!(report: public, untraced);
 /// the driver, even without a usable position. Other fields are ignored.
 ///
 /// A position is counted as `refused` if it has no valid place or time, is over 30 seconds old, is
-/// one of more than two in a second, or if the driver is off duty.
+/// one of more than two in a second, or if the driver is off duty. It is also refused, with the
+/// `reason` `OTHER_DEVICE`, while another device of the driver is in the car. An alarm never is.
 #[utoipa::path(
     post,
     path = "/v1/tracker",
@@ -98,8 +100,8 @@ pub(super) async fn report(State(app): State<App>, request: Request) -> Reply {
     if let Err(too_many) = app.http.rate_limits.admit_tracker(driver, device, is_alarm) {
         return if is_alarm { Err(too_many.into()) } else { apply(&app, None).await };
     }
-    let is_signed_in = read_sign_in(&app, grant).await;
-    if is_signed_in == Some(false) {
+    let device = read_device(&app, grant).await;
+    if device == Some(DeviceState::SignedOut) {
         return Err(invalid_key().into());
     }
     let now = app.clock.wall();
@@ -114,7 +116,11 @@ pub(super) async fn report(State(app): State<App>, request: Request) -> Reply {
     if is_alarm {
         reported?;
     }
-    let is_usable = ping.is_some() && is_signed_in.is_some() && is_on_duty(&app, driver).await;
+    if device == Some(DeviceState::OutsideCar) {
+        let reason = Some(Code::OtherDevice.as_str().to_owned());
+        return Ok(Json(FixCounts { applied: 0, stale: 0, refused: 1, reason }).into_response());
+    }
+    let is_usable = ping.is_some() && device.is_some() && is_on_duty(&app, driver).await;
     apply(&app, ping.filter(|_| is_usable)).await
 }
 
@@ -122,7 +128,8 @@ pub(super) async fn report(State(app): State<App>, request: Request) -> Reply {
 async fn apply(app: &App, mut ping: Option<Ping>) -> Reply {
     correct_future_times(app.clock.wall(), ping.as_mut_slice());
     let PingCounts { applied, stale, .. } = app.pings.apply(ping.as_slice()).await;
-    Ok(Json(FixCounts { applied, stale, refused: 1 - applied - stale }).into_response())
+    Ok(Json(FixCounts { applied, stale, refused: 1 - applied - stale, reason: None })
+        .into_response())
 }
 
 fn invalid_key() -> Refusal {
@@ -138,14 +145,27 @@ fn is_revoked(app: &App, grant: TrackerGrant) -> bool {
     })
 }
 
-/// Returns whether the device of a key is still signed in. `None` if the driver's partition does
-/// not respond.
-async fn read_sign_in(app: &App, grant: TrackerGrant) -> Option<bool> {
+#[derive(PartialEq, Eq)]
+enum DeviceState {
+    SignedOut,
+    InCar,
+    /// Another device of the driver is in the car.
+    OutsideCar,
+}
+
+/// Returns the state of a key's device. `None` if the driver's partition does not respond.
+async fn read_device(app: &App, grant: TrackerGrant) -> Option<DeviceState> {
     let read = GetLogins { person: Person::Party(Party::Driver(grant.driver)) };
     let logins =
         app.router.send(read, app.router.internal_context(READ_TIMEOUT_MS)).await.result.ok()?;
-    let is_known = |device: u64| logins.devices.iter().any(|login| login.secret.prefix() == device);
-    Some(logins.generation <= grant.generation && grant.device.is_none_or(is_known))
+    let login = logins.devices.iter().find(|login| Some(login.secret.prefix()) == grant.device);
+    Some(if logins.generation > grant.generation || grant.device.is_some() && login.is_none() {
+        DeviceState::SignedOut
+    } else if login.is_some_and(|login| has_other_car_device(&logins, login.invited_at)) {
+        DeviceState::OutsideCar
+    } else {
+        DeviceState::InCar
+    })
 }
 
 /// The app may run on after a shift. The firm must not learn where the driver goes then.

@@ -50,7 +50,8 @@ impl RideId {
 fn action_of(command: &Command) -> Option<(RideId, Action)> {
     use RideId::{Booking, Trip};
     Some(match command {
-        Command::StepTrip { trip, step: TripStep::Replace, .. } => (Trip(*trip), Action::Dispatch),
+        Command::StepTrip { trip, step: TripStep::Replace | TripStep::AnotherCar, .. }
+        | Command::NotePickup { trip, .. } => (Trip(*trip), Action::Dispatch),
         Command::StepTrip { trip, by: Initiator::Driver, .. } => (Trip(*trip), Action::DriverStep),
         Command::StepTrip { trip, .. } | Command::AskRider { trip, .. } => {
             (Trip(*trip), Action::Change)

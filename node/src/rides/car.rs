@@ -43,6 +43,8 @@ pub(crate) struct Approach {
     pub(crate) eta_sec: Option<u32>,
     /// `None` if the trip has the car for itself, or if the itinerary could not be read in time.
     pub(crate) others: Option<OtherStops>,
+    /// True if the car was looked for, and has sent no position for a minute.
+    pub(crate) is_silent: bool,
 }
 
 /// Returns true if the stops of other trips can come before those of this one.

@@ -225,14 +225,20 @@ pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approa
         && let Some((others, eta_sec)) = trips.way_to(app, trip.id)
     {
         let car = trips.car.map(|position| Car::new(trip, position));
-        return Approach { car, eta_sec, others: Some(others) };
+        return Approach {
+            car,
+            eta_sec: car.and(eta_sec),
+            others: Some(others),
+            is_silent: car.is_none(),
+        };
     }
     let car = app.streams.last_position(trip.driver).await;
     let book = app.documents.current().policy.load_full();
     let scope = book.scope_of(trip.id.slot());
     let city = book.cities().of_ride(scope, trip.pickup.point, trip.destination_point());
     let eta_sec = car.zip(trip.heading()).map(|(car, to)| app.streams.eta_s(city, car, to));
-    Approach { car: car.map(|position| Car::new(trip, position)), eta_sec, others: None }
+    let car = car.map(|position| Car::new(trip, position));
+    Approach { car, eta_sec, others: None, is_silent: car.is_none() }
 }
 
 /// Returns the stops of a driver's other trips. `None` if they can't be read in time.

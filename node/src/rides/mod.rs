@@ -67,5 +67,6 @@ pub(crate) fn routes() -> Routes {
         itinerary::itinerary,
         trips::report_cash,
         trips::cancel,
+        trips::another_car,
     ]
 }

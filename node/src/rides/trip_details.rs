@@ -16,12 +16,12 @@ use domain::payments::payment::awaits_cash;
 use domain::pricing::{measure, meter};
 use domain::rides::history;
 use forwarding::router::Served;
-use http_server::access;
 use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use http_server::paging::PageQuery;
 use http_server::problem::Problem;
 use http_server::reader::DataKind;
 use http_server::response::Reply;
+use http_server::{access, devices};
 use proto::code::Refusal;
 use proto::record::people::party::Party;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
@@ -71,6 +71,7 @@ async fn add_trail(
 ) -> Reply {
     let driver = call.driver()?;
     let ValidPositions { points, current } = trail_upload(sent, driver, app.clock.wall())?;
+    devices::check_in_car(&app.http, call).await?;
     let request = AddTrail { trip, driver, piece: TrailPiece::pack(&points) };
     let context = call.context().within_ms(TRAIL_TIMEOUT_MS);
     let served = app.router.send(request, context).await;

@@ -14,7 +14,7 @@ use axum::http::StatusCode;
 use domain::pricing::measure;
 use domain::rides::trip::waiting;
 use forwarding::router::Served;
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use http_server::access;
 use http_server::access::STAFF;
 use http_server::extractors::{Id, JsonBody, RequestContext};
@@ -22,6 +22,7 @@ use http_server::problem::Problem;
 use http_server::reader::Reader;
 use http_server::response::Reply;
 use proto::code::Refusal;
+use proto::machine::Level;
 use proto::record::command::{Idempotency, StepReport, TripStep};
 use proto::record::payments::Collection;
 use proto::record::rides::trip::CODE_ATTEMPTS_MAX;
@@ -75,9 +76,10 @@ pub(super) struct DriverFields {
 impl DriverFields {
     async fn after_step(app: &App, call: &RequestContext, served: &Served<record::Trip>) -> Self {
         let trip = served.result.as_ref().ok();
-        let (itinerary, backup) = tokio::join!(
+        let (itinerary, backup, _) = tokio::join!(
             itinerary::after_step(app, call.reader(), call.context(), trip),
             orders_after_step(app, call, trip),
+            OptionFuture::from(trip.map(|_| app.use_device_in_car(call))),
         );
         Self { itinerary, backup }
     }
@@ -315,7 +317,7 @@ access!(cancel: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Trip);
 ///
 /// A rider who cancels late pays a fee, `cancellation_fee_minor`. To show the fee in advance, read
 /// `GET /v1/policies/cancellation-fee`. There is no fee if the driver is over five minutes late for
-/// the pickup.
+/// the pickup, or if their phone is silent after the trip's `promised_at_ms`.
 ///
 /// If the driver cancels, another booking replaces this one at once: see `replaced_by`. An operator
 /// can do that for a driver whose phone is dead, with `X-Driver-ID`.
@@ -356,6 +358,40 @@ pub(crate) async fn cancel(
             )
         }
     }
+}
+
+access!(another_car: RIDER | GATEWAY | DISPATCHER | SUPPORT, Trip);
+/// Gives up on a driver before the start, and searches for another car.
+///
+/// The trip is cancelled without a fee or a strike, and another booking replaces its own: see
+/// `replaced_by`. A rider may ask once the trip is `car_silent` after its `promised_at_ms`, or five
+/// minutes after that time if the car has not arrived. Until then, they get `WAIT_LONGER`. Staff
+/// may ask at any time, and send no `X-User-ID`.
+#[utoipa::path(
+    post,
+    path = "/v1/trips/{id}/another-car",
+    tag = "trips",
+    params(("id" = TripId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
+    request_body = Empty,
+    responses((status = 200, description = "The trip", body = Trip), openapi::AnotherCar),
+)]
+pub(crate) async fn another_car(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(trip): Id<TripId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    app.cluster_info.require_level(Level::THIRD)?;
+    let (step, idempotency) = (TripStep::AnotherCar, call.idempotency(&sent));
+    if call.has_role(STAFF) {
+        return operator_step(&app, &call, trip, step, idempotency).await;
+    }
+    let request = RiderStep { trip, rider: call.rider()?, step, staff: call.staff(), idempotency };
+    let mut served = app.router.send(request, call.context()).await;
+    if let Err(Refusal { code: Code::WaitLonger, detail, .. }) = &mut served.result {
+        "the driver is not overdue; cancel, or call the office".clone_into(detail);
+    }
+    call.respond(StatusCode::OK, served, views::trip)
 }
 
 /// Applies a trip step as the driver, or as an operator if staff send it without `X-Driver-ID`.

@@ -22,7 +22,7 @@ use crate::pricing::quotes;
 use crate::regions::redirect::check_booking_region;
 use proto::record::admin::list::BookingPhase;
 use proto::record::pricing::fare::ONE_BP;
-use proto::record::rides::booking::Passenger;
+use proto::record::rides::booking::{Passenger, UnbilledRide};
 use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Booking, BookingState, CityId, Driver, Offer, OfferState, Phone, Place};
 use serde::Serialize;
@@ -121,6 +121,12 @@ pub(crate) fn with_time_zone(app: &App, booking: api::Booking) -> api::Booking {
     api::Booking { time_zone: booking.pickup_at_ms.and_then(zone), ..booking }
 }
 
+pub(crate) fn unbilled_ride(
+    UnbilledRide { trip, car, reported_at }: UnbilledRide,
+) -> api::UnbilledRide {
+    api::UnbilledRide { trip_id: trip, car, reported_at_ms: reported_at.0 }
+}
+
 /// Returns the assigned driver.
 pub(crate) fn driver_of(booking: &Booking) -> Option<DriverId> {
     let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
@@ -198,6 +204,10 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         city_id: booking.requirements.city.0,
         replaces: booking.replaces,
         replaced_by: booking.replaced_by,
+        unbilled_ride: booking
+            .unbilled_ride
+            .filter(|_| reader.is_staff())
+            .map(|it| unbilled_ride(*it)),
         created_at_ms: booking.created_at.0,
         updated_at_ms: booking.updated_at.0,
         destination: destination(booking.destination, &booking.pickup),

@@ -88,6 +88,7 @@ pub struct NotificationLabels {
     /// The service, or `none` if the notification was lost before it had a recipient.
     pub channel: &'static str,
     /// `sent`, `failed`, `late` if it was no longer valid, or `dropped` if too many were under way.
+    /// An SMS that was `sent` also counts as `undelivered` if the service reports that later.
     pub outcome: &'static str,
 }
 

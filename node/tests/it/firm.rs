@@ -13,6 +13,8 @@ use testkit::{Client, Keys, Response, eventually, merged};
 use tokio::net::TcpListener;
 
 pub(crate) const PUBLIC_URL: &str = "https://taxi.example";
+/// The SMS service accepts messages to this number, and then reports them as undelivered.
+pub(crate) const LANDLINE: &str = "+14105550199";
 const GOOGLE_ACCOUNT: &str =
     include_str!("../../../connectors/src/notifications/tests/service-account.json");
 
@@ -33,8 +35,11 @@ impl Firm {
             let url: reqwest::Url = format!("http://sms/?{form}").parse().unwrap();
             let form: BTreeMap<_, _> = url.query_pairs().into_owned().collect();
             keep.lock().push((form["To"].clone(), form["Body"].clone()));
-            ready((axum::http::StatusCode::CREATED, "{}"))
+            let id = (form["To"] == LANDLINE).then(|| format!("SM{:032}", 1));
+            ready((axum::http::StatusCode::CREATED, json!({ "sid": id }).to_string()))
         });
+        let status = async || r#"{ "status": "undelivered", "error_code": 30006 }"#;
+        let stub = stub.route("/2010-04-01/Accounts/AC1/Messages/{id}", axum::routing::get(status));
         // Google's push service, which accepts everything.
         let accept = async || r#"{ "access_token": "stub", "expires_in": 3599 }"#;
         let stub = stub.route("/google/{*path}", axum::routing::post(accept));

@@ -288,6 +288,7 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     for step in ["arrive", "pause", "resume", "no-show", "undeliverable"] {
         add("POST", format!("/v1/trips/{trip}/{step}"), &d, nothing.clone());
     }
+    add("POST", format!("/v1/trips/{trip}/another-car"), &r, nothing.clone());
     add("POST", format!("/v1/trips/{trip}/rating"), &r, json!({ "stars": 5 }));
     add("POST", format!("/v1/trips/{trip}/safety-check"), &r, json!({ "safe": true }));
     let key = format!("{trip}@1.1");
@@ -309,7 +310,8 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     let refund = json!({ "amount_minor": 5, "reason": "late" });
     add("POST", format!("/v1/payments/{payment}/settlement"), &nobody, refund.clone());
     add("POST", format!("/v1/payments/{payment}/refunds"), &nobody, refund);
-    add("POST", format!("/v1/payments/{payment}/objection"), &r, json!({}));
+    add("POST", format!("/v1/payments/{payment}/objection"), &r, json!({ "reason": "detour" }));
+    add("POST", "/v1/payment-link/objection".into(), &nobody, json!({ "reason": "detour" }));
     add("POST", format!("/v1/trips/{trip}/tip"), &r, json!({ "amount_minor": 5 }));
     let credit =
         json!({ "kind": "CREDIT", "amount_minor": 5, "currency": "EUR", "reason": "gift" });

@@ -1,9 +1,9 @@
 //! The link with which a payer pays a waiting bill or objects to it.
 
 use crate::firm::{Firm, PUBLIC_URL, without_trace_id};
-use crate::tracking::ride;
+use crate::tracking::{north, ride};
 use serde_json::{Value, json};
-use testkit::{Response, eventually};
+use testkit::{Response, eventually, merged, place};
 
 const PAYER: &str = "+358401230001";
 const PASSENGER: &str = "+358401230002";
@@ -17,6 +17,17 @@ async fn send(firm: &Firm, link: &str, what: &str) -> Response {
     let holder = firm.node.with_token(link);
     let send = async || Some(holder.send(what, &Value::Null).await).filter(|it| it.status != 429);
     eventually("the link may be used", send).await
+}
+
+/// Drives a started trip north at 15 m/s, so that its trail proves the ride.
+async fn drive(firm: &Firm, driver: &str, trip: &str, metres: u32) {
+    let began_ms = firm.now_ms();
+    firm.clock.pass((metres / 15).into());
+    let location = |s: u32| {
+        merged(place(north(15 * s)), json!({ "recorded_at_ms": began_ms + 1_000 * u64::from(s) }))
+    };
+    let trail = json!({ "locations": (0..=metres / 15).map(location).collect::<Vec<_>>() });
+    firm.user("driver", driver).post(&format!("/v1/trips/{trip}/location"), &trail).await.ok();
 }
 
 #[tokio::test]
@@ -80,7 +91,9 @@ async fn a_report_of_unpaid_cash_reaches_the_payer_whose_objection_leaves_it_a_d
     }
     let booking = ride(0, 2_000, json!({}));
     let trip = office.ride(&ada, &dee, &booking).await;
-    trip.step(&["start", "end"]).await;
+    trip.step(&["start"]).await;
+    drive(&firm, &dee, &trip.trip, 2_000).await;
+    trip.step(&["end"]).await;
     trip.by_driver("cash").json(&json!({ "paid": false })).send().await.ok();
 
     let sms = firm.sms(PAYER, "is unpaid").await;
@@ -99,5 +112,32 @@ async fn a_report_of_unpaid_cash_reaches_the_payer_whose_objection_leaves_it_a_d
     assert_eq!(waived.ok()["objected"], false);
     office.book_with(&ada, &booking).await;
     assert_eq!(firm.sent.lock().iter().filter(|(_, text)| text.contains("/pay/#")).count(), 1);
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn unpaid_cash_that_nothing_proves_goes_to_the_office_and_only_the_second_blocks() {
+    let firm = Firm::open(r#"--set=policy.payment_methods=["CASH"]"#).await;
+    let (ada, dee) = (firm.rider("Ada", PAYER).await, firm.driver("Dee", 0).await);
+    let office = firm.operator();
+    let call = ride(0, 2_000, json!({ "by_staff": true, "agreed_minor": 8_900 }));
+    let mut payment = String::new();
+    for _ in 0..2 {
+        let trip = office.ride(&ada, &dee, &call).await;
+        trip.step(&["start", "end"]).await;
+        trip.by_driver("cash").json(&json!({ "paid": false })).send().await.ok();
+        office.wait_until_free(&dee).await;
+        payment = format!("/v1/payments/{}", trip.trip.replace("trp_", "pay_"));
+        let bill = office.read(&payment).await;
+        assert!(bill["status"] == "WAITING" && bill["charge_at_ms"].is_null(), "{bill}");
+    }
+    office.try_book(&ada, &ride(0, 2_000, json!({}))).await.problem(402, "PAYMENT_DUE");
+
+    let objection = json!({ "reason": "I was never in this car." });
+    firm.user("rider", &ada).post(&format!("{payment}/objection"), &objection).await.ok();
+    assert_eq!(office.read(&payment).await["objection"], objection["reason"]);
+    let amount = json!({ "amount_minor": 1_234 });
+    office.with_key("settle").post(&format!("{payment}/settlement"), &amount).await.ok();
+    assert!(firm.sms(PAYER, "objection").await.contains("12.34 EUR"));
     firm.node.stop().await;
 }

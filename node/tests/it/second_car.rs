@@ -6,7 +6,7 @@ use crate::support::{solo, solo_with_clock};
 use proto::units::Clock;
 use serde_json::{Value, json};
 use testkit::{
-    Client, Keys, Ride, booking_body, eventually, merged, place, read_stream_until, text,
+    Client, Keys, Ride, booking_body, eventually, merged, north_of, place, read_stream_until, text,
 };
 
 const HERE: (f64, f64) = (40.75, -73.98);
@@ -119,6 +119,55 @@ async fn an_emergency_names_every_car_of_its_caller_and_the_likeliest_first() {
         })
         .await;
         assert_eq!([&caller["trip_id"], &caller["plate"]], [trip.as_str(), plates]);
+    }
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn an_emergency_follows_the_car_that_the_rider_is_in_after_a_driver_has_cancelled() {
+    let firm = Firm::open("").await;
+    let office = firm.operator();
+    // What the second car does, and the plates that the emergency names.
+    let cases: [(Option<&[&str]>, &str); 4] = [
+        (None, "first"),
+        (Some(&[]), "first / second"),
+        (Some(&["arrive"]), "second / first"),
+        (Some(&["arrive", "start"]), "second / first"),
+    ];
+    for (n, (second_steps, plates)) in (1..).zip(cases) {
+        let pickup = (HERE.0 + f64::from(n), HERE.1);
+        let car = async |plate: &str, metres| {
+            let car = json!({ "vehicle": { "type": "SEDAN", "plate": plate } });
+            let driver = office.register_driver(&format!("{plate} {n}"), car).await;
+            let driver = driver.text("driver_id");
+            office.go_online(&driver, north_of(pickup, metres)).await;
+            driver
+        };
+        let (name, first) = (format!("ada{n}"), car("first", 0.0).await);
+        let rider = office.rider(&name).await;
+        office.ride(&rider, &first, &booking_body(pickup)).await.step(&["arrive", "cancel"]).await;
+        let mut place_of_car = pickup;
+        if let Some(steps) = second_steps {
+            let second = car("second", 60.0).await;
+            let trip = office.accept(&second).await;
+            if !steps.is_empty() {
+                firm.clock.pass(60);
+                place_of_car = north_of(pickup, 30.0);
+                office.ping(&second, place_of_car).await;
+                office.step(&second, &trip, steps).await;
+            }
+        }
+
+        let path = format!("/v1/sos/{n}");
+        let tap = json!({ "entries": [{ "n": 0, "raised": place(pickup) }] });
+        firm.user("rider", &name).post(&path, &tap).await.expect(201);
+        let incident = eventually("the car is located", async || {
+            Some(office.read(&path).await).filter(|it| it["car"]["position"].is_object())
+        })
+        .await;
+        assert_eq!(incident["caller"]["plate"], plates);
+        let lat = incident["car"]["position"]["lat"].as_f64().unwrap();
+        assert!((lat - place_of_car.0).abs() < 1e-5, "{incident}");
     }
     firm.node.stop().await;
 }

@@ -1,6 +1,6 @@
 //! Sign-up by mobile number: who gets which record, and what a flood of requests can cost.
 
-use crate::firm::Firm;
+use crate::firm::{Firm, LANDLINE};
 use crate::tracking::ride;
 use serde_json::{Value, json};
 use testkit::{Client, Response, WAIT_TIMEOUT, merged, until};
@@ -143,7 +143,7 @@ async fn a_new_phone_gets_the_ride_and_the_old_phone_can_neither_read_nor_change
     old_phone.get(&path).await.expect(200);
 
     let code = firm.sign_up_code(ADA).await;
-    assert_eq!(firm.answer(&code, 2, json!({ "name": "NOÖR Salo" })).await.text("person"), noor);
+    assert_eq!(firm.answer(&code, 2, json!({ "name": "Ms NOÖR" })).await.text("person"), noor);
     firm.redeem(&first_code, 1).await.problem(401, "UNAUTHENTICATED");
     firm.renew(&noor, 1).await.expect(401);
     let new_phone = firm.device(&noor, 2).await;
@@ -246,5 +246,27 @@ async fn a_flood_of_requests_stays_within_its_budget_and_takes_nothing_from_ride
 
     firm.operator().ride(&ada, &dee, &ride(0, 2_000, json!({ "by_staff": true }))).await;
     firm.sms(ADA, "ABC-123").await;
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn an_address_without_budget_cannot_spend_that_of_a_number() {
+    let firm = Firm::open(SMS).await;
+    for n in 0..10 {
+        firm.request_link(&format!("+1410666{n:04}"), "192.0.2.7").await.expect(202);
+    }
+    for _ in 0..5 {
+        firm.request_link(ADA, "192.0.2.7").await.expect(429);
+    }
+    firm.request_link(ADA, "192.0.2.1").await.expect(202);
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn whoever_sends_a_link_to_a_landline_is_told_that_it_has_not_arrived() {
+    let firm = Firm::open(SMS).await;
+    firm.request_link(LANDLINE, "192.0.2.1").await.refused(400, "phone");
+    let invitation = json!({ "person": firm.rider("Ada", LANDLINE).await });
+    firm.operator().post("/v1/invitations", &invitation).await.refused(400, "30006");
     firm.node.stop().await;
 }

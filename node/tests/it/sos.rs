@@ -4,7 +4,7 @@ use crate::firm::Firm;
 use crate::support::{
     Disks, TestNode, environment, environment_with_clock, single_node_config, solo, start,
 };
-use crate::tracking::{north, ride, token_in};
+use crate::tracking::{DRIVER, north, ride, token_in};
 use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient};
 use forwarding::clock::SystemClock;
 use ledger::BoxFuture;
@@ -377,5 +377,81 @@ async fn support_follows_the_car_after_the_trip_but_the_link_and_the_driver_lear
     for other in ["/v1/sos/2", "/v1/sos/3"] {
         assert!(office.read(other).await["car"].is_null());
     }
+    firm.node.stop().await;
+}
+
+/// Returns all that a driver receives who takes a rider in, cancels and drives on. Numbers and ids
+/// are blanked, because they differ between runs.
+async fn received_by_driver(has_emergency: bool) -> Vec<String> {
+    fn shape(value: &Value) -> Value {
+        match value {
+            Value::Object(fields) => fields.iter().map(|(k, v)| (k.clone(), shape(v))).collect(),
+            Value::Array(items) => items.iter().map(shape).collect(),
+            Value::String(text) if text.len() < 16 || text.contains(' ') => value.clone(),
+            Value::String(_) | Value::Number(_) => json!("…"),
+            Value::Null | Value::Bool(_) => value.clone(),
+        }
+    }
+    let firm = Firm::open("").await;
+    let office = firm.operator();
+    let (ada, dee) = (firm.rider("Ada", "+358401230001").await, firm.driver("Dee", 0).await);
+    let driver = firm.user("driver", &dee);
+    let trip = office.ride(&ada, &dee, &ride(0, 2_000, json!({}))).await;
+    let mut socket = testkit::Phone::open(&driver, &dee).await;
+    trip.step(&["arrive"]).await;
+    if has_emergency {
+        let tap = json!({ "entries": [{ "n": 0, "raised": place(north(0)) }] });
+        firm.user("rider", &ada).post("/v1/sos/1", &tap).await.expect(201);
+        until("the car is followed", async || office.read("/v1/sos/1").await["car"].is_object())
+            .await;
+    }
+    let path = format!("/v1/trips/{}", trip.trip);
+    let mut received = vec![driver.read(&path).await];
+    received.push(driver.post(&format!("{path}/cancel"), &json!({})).await.ok());
+    driver.wait_until_free(&dee).await;
+    for path in [path, format!("/v1/drivers/{dee}"), format!("/v1/drivers/{dee}/offers")] {
+        received.push(driver.read(&path).await);
+    }
+    // The next offer marks the end of what the socket has to say about this ride.
+    office.book(&firm.rider("Bo", "+358401230002").await, north(0)).await;
+    while received.last().is_some_and(|last| last["type"] != "offer") {
+        received.push(socket.recv().await.expect("the socket stays open"));
+    }
+    let texts = firm.sent.lock().clone().into_iter().filter(|(to, _)| to == DRIVER);
+    let received = received.iter().map(|message| shape(message).to_string());
+    let received = received.chain(texts.map(|(_, text)| text)).collect();
+    firm.node.stop().await;
+    received
+}
+
+#[tokio::test]
+async fn a_driver_receives_the_same_with_and_without_an_emergency() {
+    assert_eq!(received_by_driver(true).await, received_by_driver(false).await);
+}
+
+#[tokio::test]
+async fn only_the_newest_emergency_of_a_caller_sends_updates_to_a_centre() {
+    let centre = axum::Router::new().fallback(async || "{}");
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/in", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, centre).await });
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let settings = json!({ "centres": [{ "name": "city", "adapter": "http", "url": url }] });
+    std::fs::write(&file, settings.to_string()).unwrap();
+    let firm = Firm::open(&format!("--set emergencies.json_file={}", file.path().display())).await;
+    let (office, ada) = (firm.operator(), firm.rider("Ada", "+358401230001").await);
+    let has = async |id: u8, word: &str| {
+        office.read(&format!("/v1/sos/{id}")).await["deliveries"].to_string().contains(word)
+    };
+    for id in [1, 2] {
+        let tap = json!({ "entries": [{ "n": 0, "raised": place(north(0)) }] });
+        firm.user("rider", &ada).post(&format!("/v1/sos/{id}"), &tap).await.expect(201);
+        until("the centre is informed", async || has(id, "CONFIRMED").await).await;
+        firm.clock.pass(1);
+    }
+    firm.clock.pass(30);
+    firm.clock.by_ms.fetch_add(30_000, Ordering::Relaxed);
+    until("the newest has sent an update", async || has(2, "update").await).await;
+    assert!(!has(1, "update").await);
     firm.node.stop().await;
 }

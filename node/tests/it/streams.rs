@@ -72,7 +72,7 @@ async fn changes_without_an_event_reach_both_apps_also_after_a_reconnect() {
     read_stream_until(&mut stream, r#""payment_status":"PENDING""#).await;
     let unpaid = json!({ "paid": false });
     node.as_driver(&driver).post(&format!("/v1/trips/{trip}/cash"), &unpaid).await.ok();
-    read_stream_until(&mut stream, r#""payment_status":"FAILED""#).await;
+    read_stream_until(&mut stream, r#""payment_status":"WAITING""#).await;
     drop(stream);
     node.stop().await;
 }

@@ -198,3 +198,40 @@ async fn a_tracker_keeps_a_driver_in_searches_and_only_a_pushed_offer_lasts_30_s
     assert_eq!(next_offer_ms(0).await, 30_000);
     dee.firm.node.stop().await;
 }
+
+#[tokio::test]
+async fn only_the_phone_on_which_a_driver_last_pressed_a_button_is_their_car() {
+    let dee = Tracked::new().await;
+    let (old, office) = (&dee.page, dee.firm.operator());
+    let locate = async |phone: &Client| {
+        dee.pass(1);
+        let fix = json!({ "lat": HERE.0, "lng": HERE.1, "ts": dee.firm.now_ms() });
+        phone.post(&dee.path("location"), &fix).await
+    };
+    dee.go_online().await;
+    assert_eq!(locate(old).await.ok()["applied"], 1, "page and tracker are one source");
+    assert_eq!(dee.report(PLACE).await.ok()["applied"], 1);
+
+    let new = dee.firm.sign_in(&dee.driver, 2).await;
+    new.post(&dee.path("online"), &Value::Null).await.ok();
+    old.post(&dee.path("online"), &json!({ "automatic": true })).await.ok();
+    assert_eq!(locate(&new).await.ok()["applied"], 1);
+    locate(old).await.problem(409, "OTHER_DEVICE");
+    assert_eq!(dee.report("lat=40.8&lon=-73.98").await.ok()["reason"], "OTHER_DEVICE");
+    let mut socket = Phone::open(old, &dee.driver).await;
+    socket.send_text(json!({ "type": "location", "lat": 40.8, "lng": HERE.1 }).to_string()).await;
+    assert_eq!(socket.wait_for("error").await["code"], "OTHER_DEVICE");
+    assert_eq!(locate(&office).await.ok()["applied"], 1, "a token without a device");
+    dee.report("alarm=sos").await.expect(200);
+    assert_eq!(office.read("/v1/sos").await["incidents"][0]["taps"], 1);
+
+    office.book(&office.rider("ada").await, HERE).await;
+    let trip = old.accept(&dee.driver).await;
+    locate(&new).await.problem(409, "OTHER_DEVICE");
+    new.step(&dee.driver, &trip, &["start"]).await;
+    assert_eq!(locate(&new).await.ok()["applied"], 1);
+    assert_eq!(dee.report(PLACE).await.ok()["reason"], "OTHER_DEVICE");
+    let trail = json!({ "locations": [{ "lat": 40.8, "lng": HERE.1, "recorded_at_ms": dee.firm.now_ms() }] });
+    old.post(&format!("/v1/trips/{trip}/location"), &trail).await.problem(409, "OTHER_DEVICE");
+    dee.firm.node.stop().await;
+}

@@ -7,7 +7,7 @@ use testkit::{LatLng, Response, eventually, place, read_stream_until, text, unti
 
 const RIDER: &str = "+358401230001";
 const PASSENGER: &str = "+358401230002";
-const DRIVER: &str = "+358401230003";
+pub(crate) const DRIVER: &str = "+358401230003";
 
 /// Returns the place so many metres north of a corner.
 pub(crate) fn north(metres: u32) -> LatLng {

@@ -185,6 +185,7 @@ pub fn rider(id: RiderId, name: &str) -> Rider {
         earnings: Vec::new(),
         allowance_used: AllowanceUsed::default(),
         tipped: Vec::new(),
+        lost_trips: None,
         scheduled: Vec::new(),
         beside: Vec::new(),
         wallet: Wallet::default(),
@@ -277,6 +278,7 @@ pub fn trip(offer: &Offer) -> Trip {
         replaced_by: None,
         top_speed_kmh: 150,
         was_away: false,
+        pickup_notes: None,
         spec: offer.spec,
         after: None,
         route: Route::default(),
@@ -325,7 +327,16 @@ pub fn draft(details: BookingDetails, terms: Terms) -> Box<BookingDraft> {
 /// Returns the command that cancels a booking in the first region.
 pub fn cancel_booking(booking: BookingId, by: Initiator, remark: &str) -> Command {
     let (reason, attempts, region) = (Reason::remark(remark), Vec::new(), RegionId::FIRST);
-    Command::CancelBooking { booking, by, reason, attempts, car: None, region, staff: None }
+    Command::CancelBooking {
+        booking,
+        by,
+        reason,
+        attempts,
+        car: None,
+        region,
+        staff: None,
+        is_silent: None,
+    }
 }
 
 /// Returns the command that stores an offer with its booking, without attempts.
@@ -417,6 +428,7 @@ pub fn payment() -> Payment {
         opened_at: WallMs(1),
         tried_at: WallMs(1),
         objected_at: None,
+        objection: None,
         settled_at: None,
         booking: booking_id(1),
         city: terms().requirements.city,

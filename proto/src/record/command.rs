@@ -27,7 +27,7 @@ use super::rides::booking::{Booking, BookingDraft, Offer};
 use super::rides::driver::Kyc;
 use super::rides::rider::OwedRating;
 use super::rides::trail::{LivePosition, TrailPiece};
-use super::rides::trip::{DriverCard, Ended};
+use super::rides::trip::{DriverCard, Ended, PickupObservation};
 use super::wallet::{Share, WalletChange};
 use super::{Attempt, Ban, CityId, Driver, Initiator, Key, Payment, Profile, Reason};
 use crate::cipher::Secret;
@@ -152,6 +152,8 @@ commands! {
         region: RegionId,
         /// The member of staff who sends the cancellation, if one does.
         staff: Option<String>,
+        /// See [`CarLocation::is_silent`]. Needs feature level 3.
+        is_silent: Option<bool>,
     } => Key::Booking(*booking);
     /// Assigns the driver who accepted, and creates the trip, in one log entry.
     Assign {
@@ -629,6 +631,8 @@ commands! {
     /// who objects.
     ObjectToBill {
         payment: PaymentId,
+        /// The payer's words. Needs feature level 3.
+        reason: Option<String>,
     } => Key::Payment(*payment);
     /// Charges a waiting bill whose deadline has passed. In any other case, it changes nothing.
     ChargeAfterNotice {
@@ -654,6 +658,12 @@ commands! {
         booking: BookingId,
         driver: DriverId,
     } => Key::Booking(*booking);
+    /// Stores an observation in a trip that has not started. A repeat changes nothing. Needs
+    /// feature level 3.
+    NotePickup {
+        trip: TripId,
+        observation: PickupObservation,
+    } => Key::Trip(*trip);
 }
 
 impl Command {

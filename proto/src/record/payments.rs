@@ -259,6 +259,8 @@ pub struct Payment {
     pub collection: Collection,
     /// When the payer objected to the bill after it had failed. Needs feature level 2.
     pub objected_at: Option<WallMs>,
+    /// Why the payer has objected, in their own words. Needs feature level 3.
+    pub objection: Option<String>,
 }
 
 impl Payment {
@@ -307,6 +309,9 @@ pub enum Standing {
     Waiting,
     /// A tip is never a debt.
     Tip,
+    /// The driver has reported unpaid cash, and the office has yet to check the bill. One such bill
+    /// is no debt, but two are. Needs feature level 3.
+    UncheckedCash,
 }
 
 /// A driver's part of a payment, as the payer's outbox sends it to the driver's partition. The

@@ -51,7 +51,7 @@ reasons! {
         Reassigned => "REASSIGNED",
         /// The stops or the destination were changed.
         StopsChanged => "STOPS_CHANGED",
-        /// The driver's earlier trip takes too long, or they may no longer work.
+        /// The driver is silent or late, their earlier trip takes too long, or they may not work.
         DriverDelayed => "DRIVER_DELAYED",
         /// The recipient did not take the goods, so they go back to their sender.
         Undeliverable => "UNDELIVERABLE",

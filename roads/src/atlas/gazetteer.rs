@@ -8,7 +8,7 @@
 pub(crate) mod abbreviations;
 mod corners;
 mod entries;
-mod localities;
+pub(crate) mod localities;
 mod query;
 mod spellings;
 mod words;

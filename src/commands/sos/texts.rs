@@ -33,12 +33,13 @@ pub(super) fn format_receipt(receipt: &SosReceipt) -> String {
 }
 
 fn in_words(address: &IncidentAddress) -> String {
-    let IncidentAddress { street, between, plus_code } = address;
+    let IncidentAddress { street, between, town, plus_code } = address;
     let street = street.as_ref().map(|street| match &between[..] {
         [] => format!("{street}, "),
         between => format!("{street} near {}, ", between.join(" and ")),
     });
-    format!("{}plus code {plus_code}", street.unwrap_or_default())
+    let town = town.as_ref().map(|town| format!("{town}, "));
+    format!("{}{}plus code {plus_code}", street.unwrap_or_default(), town.unwrap_or_default())
 }
 
 /// Returns who needs help where.

@@ -109,6 +109,25 @@ impl Contract {
         }
     }
 
+    pub(super) async fn another_car(&mut self) {
+        let what = |trip: &str| format!("POST /v1/trips/{trip}/another-car");
+        let (driver, rider, _, trip) = self.trip(47, &[]).await;
+        let (_, other, _, cancelled) = self.trip(48, &["cancel"]).await;
+        self.assert_refused(&what(&unknown(7).trip), "TRIP_NOT_FOUND", |a| a.rider(&rider)).await;
+        self.assert_refused(&what(&trip), "UNAUTHORIZED", |a| a.rider(&other)).await;
+        self.assert_refused(&what(&cancelled), "TRIP_CANCELLED", |a| a.rider(&other)).await;
+        let earlier = format!("POST /v1/trips/{cancelled}/cancel");
+        self.refuses_key_of(&earlier, &what(&cancelled), |a| a.rider(&other)).await;
+        for (before, code) in [
+            (&[][..], "WAIT_LONGER"),
+            (&["start"], "CANNOT_CANCEL_IN_PROGRESS"),
+            (&["end"], "TRIP_ALREADY_COMPLETED"),
+        ] {
+            self.cluster.step(&driver, &trip, before).await;
+            self.assert_refused(&what(&trip), code, |a| a.rider(&rider)).await;
+        }
+    }
+
     pub(super) async fn later(&mut self) {
         let (driver, rider, at) = self.pair(44).await;
         let mut body = booking_body(at);

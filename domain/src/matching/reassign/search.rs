@@ -23,9 +23,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const GAIN_PRIORITY_MS: i64 = -24 * 60 * 60 * 1_000;
 /// How much nearer a car must come to make progress, in milliseconds. Less may be noise of the GPS.
 const PROGRESS_MIN_MS: u64 = 10_000;
-/// How far away a stalled car without a good position counts, in milliseconds. So only a car that
-/// is online near the pickup replaces it. That is unlikely in a dead zone, where its driver may
-/// have started the ride offline.
+/// How far away a car without a good position counts when it has just stalled, in milliseconds. So
+/// at first only a car that is online near the pickup replaces it. That is unlikely in a dead zone,
+/// where its driver may have started the ride offline.
 const UNSEEN_DRIVE_MS: u64 = 300_000;
 /// How many offers a silent driver gets for a ride whose driver has stalled. They may be the only
 /// other driver of a village.
@@ -82,7 +82,7 @@ pub enum Event {
     HoldCompleted(OfferId, Option<HoldResponse>),
     /// The driver's actor reports the end of an offer.
     OfferEnded(OfferId, OfferFailure),
-    /// The booking keeps its driver, because they have arrived or the trip is over.
+    /// The booking keeps its driver, because they have reached the pickup or the trip is over.
     Kept,
     /// A timer fired.
     Tick,
@@ -157,6 +157,18 @@ impl Progress {
             (self.at, self.drive_ms) = (now, seen.drive_ms);
         }
         now.since(self.at) >= self.patience_ms
+    }
+
+    /// Returns how far away a stalled car counts, in milliseconds. That grows within one more grace
+    /// period, until each free car within the pickup cap is better.
+    fn stalled_drive_ms(&self, now: MonoMs, policy: &Policy, seen: Sighting) -> u64 {
+        let drive_ms = seen.drive_ms.unwrap_or(UNSEEN_DRIVE_MS);
+        let farthest_ms = u64::from(policy.pickup_cap_ms) + u64::from(policy.reassign_gain_ms);
+        // The last check of that grace period must already see the full value.
+        let ramp_ms = (self.patience_ms / 2).saturating_sub(check_interval_ms(policy, false));
+        let stalled_ms = now.since(self.at).saturating_sub(self.patience_ms).min(ramp_ms);
+        let rise_ms = farthest_ms.saturating_sub(drive_ms);
+        drive_ms + (rise_ms * stalled_ms).checked_div(ramp_ms).unwrap_or(rise_ms)
     }
 }
 
@@ -289,7 +301,7 @@ impl ReassignSearch {
         self.is_on_earlier_trip = seen.is_on_earlier_trip;
         self.has_stalled = now >= self.due_at && self.progress.observe(now, &self.policy, seen);
         let left_ms = if self.has_stalled {
-            seen.drive_ms.or(Some(UNSEEN_DRIVE_MS))
+            Some(self.progress.stalled_drive_ms(now, &self.policy, seen))
         } else if !self.is_gain_enough(now) {
             None
         } else if seen.is_on_earlier_trip {

@@ -559,18 +559,18 @@ fn a_driver_costs_little_memory() {
     let entry = size_of::<Entry>();
     let sweep = size_of::<Reverse<(MonoMs, u32)>>();
     let bucket = 4;
-    let beside = size_of::<u32>() + size_of::<MonoMs>();
+    let beside = 2 * size_of::<u32>() + size_of::<MonoMs>() + size_of::<Point>();
     // A slot of the map is a pair and a byte of tag. Between 7 in 16 and 7 in 8 of the slots are
     // used.
     let place = size_of::<(DriverId, u32)>() + 1;
     let map = (place * 8).div_ceil(7);
     let map_grown = (place * 16).div_ceil(7);
-    assert_eq!((entry, beside, sweep, bucket, map, map_grown), (64, 12, 16, 4, 20, 39));
+    assert_eq!((entry, beside, sweep, bucket, map, map_grown), (64, 24, 16, 4, 20, 39));
     assert!(
-        entry + beside + sweep + bucket + (map + map_grown) / 2 <= 125,
+        entry + beside + sweep + bucket + (map + map_grown) / 2 <= 137,
         "see the module's text"
     );
-    assert!(2 * (entry + beside + sweep + bucket) + map_grown <= 231, "after the vectors doubled");
+    assert!(2 * (entry + beside + sweep + bucket) + map_grown <= 255, "after the vectors doubled");
     let stop = size_of::<(u32, IndexedStop)>() + 1;
     assert_eq!(((stop * 8).div_ceil(7), (stop * 16).div_ceil(7)), (34, 67), "an accepted ride");
 }
@@ -643,7 +643,33 @@ fn only_a_moving_car_with_a_heading_has_a_course_and_only_from_level_2() {
         supply.ping(&ping, MonoMs(0));
         supply.fix(driver).unwrap().course.map(|course| course.heading_deg)
     };
-    assert_eq!([1, 90, 359].map(|deg| heading_deg(true, 1_400, deg)), [2, 90, 0].map(Some));
+    assert_eq!([1, 90, 359].map(|deg| heading_deg(true, 1_400, deg)), [3, 90, 0].map(Some));
     assert_eq!([heading_deg(true, 1_400, 0), heading_deg(true, 270, 90)], [None; 2]);
     assert_eq!(heading_deg(false, 1_400, 90), None);
+}
+
+#[test]
+fn a_car_that_stops_keeps_its_course_until_it_has_crept_thirty_metres() {
+    let (mut supply, driver) = (Supply::new(1), DriverId::from_raw(1));
+    supply.keep_courses();
+    let start = samples::point();
+    // Metres to the north, the speed, and the heading that searches then get.
+    let pings = [(0, 1_400, Some(90)), (15, 0, Some(90)), (7, 0, Some(90)), (28, 100, Some(90))];
+    let later = [(33, 100, None), (0, 0, None), (40, 1_400, Some(90)), (60, 0, Some(90))];
+    for (second, (north_m, speed_cms, expected)) in (1..).zip(pings.into_iter().chain(later)) {
+        let lat = start.lat() + f64::from(north_m) / proto::units::METRES_PER_DEGREE;
+        let ping = Ping {
+            driver,
+            point: Point::from_degrees(lat, start.lng()).unwrap(),
+            heading_deg: if speed_cms > 1_000 { 90 } else { 200 },
+            speed_cms,
+            accuracy_m: 10,
+            at: WallMs(second * 1_000),
+            fix_age_ms: 0,
+            from_tracker: false,
+        };
+        supply.ping(&ping, MonoMs(second * 1_000));
+        let heading_deg = supply.fix(driver).unwrap().course.map(|course| course.heading_deg);
+        assert_eq!(heading_deg, expected, "second {second}");
+    }
 }

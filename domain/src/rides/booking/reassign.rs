@@ -24,8 +24,9 @@ pub struct Limits {
     pub rest_ms: u32,
 }
 
-/// Records the intent to change the driver. Refused if the ride is not private, the driver has
-/// arrived, another offer is pending, this driver is [`passed_over`], or a limit is reached.
+/// Records the intent to change the driver. Refused if the ride is not private, the car has
+/// reached the pickup, another offer is pending, this driver is [`passed_over`], or a limit is
+/// reached.
 pub fn reassign(
     booking: &mut Booking,
     trip: Option<&Trip>,
@@ -40,7 +41,7 @@ pub fn reassign(
     if booking.offers.iter().any(|(known, state)| known.id == offer.id && is_pending(*state)) {
         return Ok(());
     }
-    let on_the_way = trip.filter(|trip| trip.id == has && trip.state == TripState::Assigned);
+    let on_the_way = trip.filter(|trip| trip.id == has && is_on_the_way(trip));
     let since = on_the_way.and_then(|trip| trip.transitions.first()).map(|birth| birth.at);
     let is_private = on_the_way.is_some_and(|trip| trip.spec.sharing == SharingMode::Private);
     let rested = since.is_some_and(|since| at.since(since) >= limits.rest_ms.into());
@@ -61,6 +62,11 @@ pub fn reassign(
     let Offer { id, driver, attempt, .. } = *offer;
     events.push(EventKind::OfferMade { offer: id, driver, attempt, radius_m: 0, candidates: 0 });
     Ok(())
+}
+
+/// Returns true if the car of a trip has not reached the pickup. Otherwise its rider may be aboard.
+pub fn is_on_the_way(trip: &Trip) -> bool {
+    trip.state == TripState::Assigned && trip.notes().stood_at.is_none()
 }
 
 /// Returns the drivers who cannot become the better driver. One who has only missed an offer still

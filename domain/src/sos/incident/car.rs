@@ -5,10 +5,12 @@
 //! driver may be the danger and end the trip, so the car is followed until the incident is closed.
 
 use super::escalation::{Ages, TAKEOVER_MS};
+use crate::rides::trip::{is_no_show, pickup};
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{CarFix, Incident};
 use proto::record::{Trip, TripState};
 use proto::{DriverId, TripId};
+use std::cmp::Reverse;
 
 /// How often the car is located in the first hour, and how often after that.
 const LOOKUP_INTERVAL_MS: u64 = 5_000;
@@ -21,6 +23,37 @@ pub struct FollowedCar {
     pub driver: DriverId,
     /// See [`CarFix::on_trip`].
     pub on_trip: bool,
+}
+
+/// Returns a caller's recent trips, the one whose car they are most likely in first. An incident
+/// follows that car, and names all. `named` is the trip that the phone shows.
+///
+/// A started trip comes first, and then the car that was last with the caller. Its trip may be
+/// cancelled, because a driver can take a rider in and press Cancel. A completed trip counts only
+/// if no other is under way, or if the phone names it.
+pub fn likeliest_first(mut trips: Vec<Trip>, named: Option<TripId>) -> Vec<Trip> {
+    if trips.iter().any(|trip| !trip.state.is_over()) {
+        trips.retain(|trip| trip.state != TripState::Completed || Some(trip.id) == named);
+    }
+    let is_started = |trip: &Trip| matches!(trip.state, TripState::InProgress | TripState::Paused);
+    let has_started = trips.iter().any(is_started);
+    trips.sort_by_key(|trip| {
+        let is_named = Some(trip.id) == named;
+        // A hotel or a family has several cars. If the phone shows one that is still coming, the
+        // started one has another passenger.
+        let is_own = has_started && is_named && !trip.state.is_over();
+        let met_at = match trip.state {
+            TripState::InProgress | TripState::Paused => None,
+            TripState::Cancelled if is_no_show(trip) => None,
+            TripState::Completed => trip.transitions.last().map(|ended| ended.at),
+            TripState::Assigned | TripState::Arrived | TripState::Cancelled => {
+                pickup::reached_at(trip)
+            }
+        };
+        let is_open = !trip.state.is_over();
+        Reverse((is_own, is_started(trip), met_at, is_named, is_open, trip.id.created_at()))
+    });
+    trips
 }
 
 /// Returns the caller's trip according to the cluster's records. The trip that a phone names does

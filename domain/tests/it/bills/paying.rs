@@ -27,7 +27,7 @@ fn the_first_decision_about_a_waiting_bill_wins() {
     let payment = PaymentId::of(samples::trip_id(1));
     let (payer, timer) =
         (Command::PayAgain { payment, cancelled: None }, Command::ChargeAfterNotice { payment });
-    let objection = Command::ObjectToBill { payment };
+    let objection = Command::ObjectToBill { payment, reason: None };
     let [half, nothing] =
         [1_498, 0].map(|minor| Command::SettleBill { payment, minor, intent: None });
     for (decisions, paid_minor, earnings) in [

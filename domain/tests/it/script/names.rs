@@ -2,6 +2,7 @@
 
 use domain::policy::Policy;
 use proto::record::pricing::fare::Quote;
+use proto::record::rides::itinerary::JobSpec;
 use proto::record::rides::trip::Ended;
 use proto::record::{Offer, TripState};
 use proto::{BookingId, DriverId, OfferId, PaymentId, RiderId, TripId, WallMs};
@@ -41,10 +42,13 @@ pub(crate) fn ended(name: &str) -> Ended {
 }
 
 pub(crate) fn offer(id: &str, of: &str, to: &str, attempt: u16) -> Offer {
+    let sample = samples::offer(offer_id(id), booking(of), driver(to));
     Offer {
         attempt,
         created_at: WallMs(0),
-        ..samples::offer(offer_id(id), booking(of), driver(to))
+        distance_m: 400, // not yet at the pickup
+        spec: JobSpec { pickup_by: WallMs(22_000), ..sample.spec },
+        ..sample
     }
 }
 

@@ -5,13 +5,13 @@ use super::names::rider;
 use domain::machine::{Machine, system};
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::command::Outcome;
-use proto::record::{Key, Trip};
+use proto::record::{Booking, Key, Trip};
 use proto::{Code, WallMs, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Applies a command. Fails if it is refused and has changed a record, apart from the count of
-/// wrong codes.
+/// wrong codes and the mark of a ride to settle.
 #[expect(clippy::wildcard_enum_match_arm, reason = "a new kind of record is no exception")]
 pub(crate) fn apply_checked(machine: &mut Machine, at: WallMs, proposal: &[u8]) -> Applied {
     let mut before = BTreeMap::from_iter(machine.scan(None, usize::MAX));
@@ -27,6 +27,13 @@ pub(crate) fn apply_checked(machine: &mut Machine, at: WallMs, proposal: &[u8]) 
             Key::RiderResponse(..) | Key::DriverResponse(..) => {}
             Key::Trip(_) if code == Code::InvalidOtp => {
                 assert_eq!(without_wrong_codes(old), without_wrong_codes(new));
+            }
+            Key::Booking(_) if code == Code::TripCancelled => {
+                let unmarked = |bytes: Option<Vec<u8>>| Booking {
+                    unbilled_ride: None,
+                    ..codec::decode(&bytes.unwrap()).unwrap()
+                };
+                assert_eq!(unmarked(old), unmarked(new));
             }
             key => assert!(old == new, "a refusal with {code} has changed {key:?}"),
         }

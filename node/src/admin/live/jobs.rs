@@ -1,17 +1,23 @@
 //! The event `jobs`: merges the most urgent jobs of all partitions, and converts them to JSON.
 
 use crate::payments::views::payment_status;
-use crate::rides::views::{first_payment, place};
+use crate::rides::views::{first_payment, place, unbilled_ride};
+use actors::locate::DriverLocator;
 use api::{JobCar, JobStatus, LiveJob, LiveJobs, PaymentStatus};
 use domain::admin::desk::{order, since};
 use domain::matching::reassign;
 use domain::policy::rulebook::Rulebook;
+use domain::pricing::meter;
 use domain::rides::booking::{pending, promise};
+use domain::rides::trip::pickup;
 use proto::WallMs;
 use proto::record::admin::desk::{DeskJob, JobPage};
 use proto::record::payments::PaymentState;
+use proto::record::positions::is_coarse;
 use proto::record::rides::itinerary::SharingMode;
 use proto::record::{BookingState, Trip, TripState};
+use proto::rpc::LastPosition;
+use std::collections::BTreeMap;
 
 /// Maximum number of jobs in an event.
 const JOBS_MAX: usize = 500;
@@ -26,14 +32,53 @@ pub(super) fn limit_per_partition(partitions: usize) -> u16 {
 }
 
 /// Returns the event. A page is `None` if its partition did not respond.
-pub(super) fn jobs(pages: Vec<Option<JobPage>>, book: &Rulebook, now: WallMs) -> LiveJobs {
+pub(super) async fn jobs(
+    pages: Vec<Option<JobPage>>,
+    locator: Option<DriverLocator<'_>>,
+    book: &Rulebook,
+    now: WallMs,
+) -> LiveJobs {
     let partial = pages.is_empty() || pages.iter().any(Option::is_none);
     let more = pages.iter().flatten().any(|page| page.more);
     let mut all: Vec<DeskJob> = pages.into_iter().flatten().flat_map(|page| page.jobs).collect();
     all.sort_by_cached_key(order);
     let more = more || all.len() > JOBS_MAX;
-    let jobs = all.into_iter().take(JOBS_MAX).map(|it| job(late_at(&it, book), it)).collect();
-    LiveJobs { at_ms: now.0, partial, more, jobs }
+    all.truncate(JOBS_MAX);
+    let drivers: Vec<_> = all.iter().filter_map(open_trip).map(|trip| trip.driver).collect();
+    let positions = match locator {
+        Some(locator) => locator.locate(drivers).await,
+        None => BTreeMap::new(),
+    };
+    let jobs = all.into_iter().map(|it| {
+        let located =
+            open_trip(&it).map(|trip| located_car(trip, positions.get(&trip.driver), now));
+        let job = job(late_at(&it, book), it);
+        LiveJob { car: located.or(job.car), ..job }
+    });
+    LiveJobs { at_ms: now.0, partial, more, jobs: jobs.collect() }
+}
+
+fn open_trip(job: &DeskJob) -> Option<&Trip> {
+    job.trip.as_ref().filter(|trip| !trip.state.is_over())
+}
+
+fn located_car(trip: &Trip, position: Option<&LastPosition>, now: WallMs) -> JobCar {
+    // At a guessed pin, a car that is elsewhere may be at the right door.
+    let is_elsewhere = |car: &LastPosition| {
+        !is_coarse(car.accuracy_m)
+            && !trip.pickup.is_approximate
+            && !meter::is_at(trip.pickup.point, car.point)
+    };
+    // A car can pass the pickup of a ride for later long before its time.
+    let has_waited = pickup::reached_at(trip).is_some() && Some(now) >= trip.pickup_at;
+    JobCar {
+        position_age_sec: position.map(|car| now.since(car.pinged_at) / 1_000),
+        silent: position.is_none(),
+        left_without_start: pickup::is_before_start(trip)
+            && has_waited
+            && position.is_some_and(is_elsewhere),
+        ..car(trip)
+    }
 }
 
 /// Returns when a job that waits for a car becomes late.
@@ -93,7 +138,8 @@ pub(crate) fn job(late_at: Option<WallMs>, job: DeskJob) -> LiveJob {
         price_minor: billed.map_or(expected, |(_, total_minor)| total_minor),
         currency: booking.quote.tariff.currency.to_string(),
         payment_status: billed.map(|(trip, _)| payment(trip, unsettled)),
-        car: trip.map(car),
+        car: trip.as_ref().map(car),
+        unbilled_ride: booking.unbilled_ride.clone().map(|ride| unbilled_ride(*ride)),
         payment_method: booking.shown_method().name().to_owned(),
         destination: crate::rides::views::destination(booking.destination, &booking.pickup),
         pickup: place(booking.pickup),
@@ -130,12 +176,15 @@ fn payment(trip: &Trip, unsettled: Option<PaymentState>) -> PaymentStatus {
     }
 }
 
-fn car(trip: Trip) -> JobCar {
+fn car(trip: &Trip) -> JobCar {
     JobCar {
         trip_id: trip.id,
         driver_id: trip.driver,
-        driver_name: trip.driver_card.name,
-        plate: trip.driver_card.vehicle.plate,
-        call_sign: trip.driver_card.vehicle.call_sign,
+        driver_name: trip.driver_card.name.clone(),
+        plate: trip.driver_card.vehicle.plate.clone(),
+        call_sign: trip.driver_card.vehicle.call_sign.clone(),
+        position_age_sec: None,
+        silent: false,
+        left_without_start: false,
     }
 }

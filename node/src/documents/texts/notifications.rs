@@ -256,6 +256,18 @@ const fn english(message: Message) -> [&'static str; 2] {
             "Booking lost",
             "Your booking of {time} was lost in an outage. Please book again if you have not done so.",
         ],
+        Message::DriverOverdue => [
+            "Your driver is overdue",
+            "{driver} is late, or their phone is silent. If you are not in the car, you can get another one or cancel, free of charge.\nOur office: {?office}",
+        ],
+        Message::Replaced => [
+            "Another driver comes",
+            "Your ride had not started in time, so {driver} is coming instead. Look for {vehicle} {plate}. If you are in a car already, cancel free of charge.\nYour code for the driver: {?code}",
+        ],
+        Message::ObjectionRejected => [
+            "Your objection was checked",
+            "Our office has checked your objection. The bill stands at {total}.",
+        ],
         Message::JobChanged => [
             "Your job has changed",
             "The way, the note or the price is new. Open the app when it is safe.",
@@ -400,6 +412,18 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         Message::Lost => [
             "बुकिंग खो गई",
             "{time} बजे की आपकी बुकिंग सेवा में रुकावट के कारण खो गई। अगर आपने दोबारा बुक नहीं किया है, तो कृपया फिर से बुक करें।",
+        ],
+        Message::DriverOverdue => [
+            "आपके ड्राइवर को देर हो गई है",
+            "{driver} देर से हैं, या उनका फ़ोन संपर्क में नहीं है। अगर आप गाड़ी में नहीं हैं, तो बिना शुल्क दूसरी गाड़ी मँगा सकते हैं या राइड रद्द कर सकते हैं।\nहमारा ऑफ़िस: {?office}",
+        ],
+        Message::Replaced => [
+            "दूसरा ड्राइवर आ रहा है",
+            "आपकी राइड समय पर शुरू नहीं हुई, इसलिए अब {driver} आ रहे हैं। गाड़ी: {vehicle} {plate}. अगर आप पहले से गाड़ी में हैं, तो बिना शुल्क रद्द करें।\nड्राइवर के लिए आपका कोड: {?code}",
+        ],
+        Message::ObjectionRejected => [
+            "आपकी आपत्ति की जाँच हो गई है",
+            "हमारे ऑफ़िस ने आपकी आपत्ति की जाँच की है। आपका बिल {total} तय हुआ है।",
         ],
         Message::JobChanged => {
             ["आपकी राइड में बदलाव", "रास्ता, नोट या किराया बदल गया है। सुरक्षित होने पर ऐप खोलें।"]
@@ -583,6 +607,18 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
         Message::Lost => [
             "Pedido perdido",
             "O seu pedido das {time} perdeu-se numa falha do serviço. Peça de novo, se ainda não o fez.",
+        ],
+        Message::DriverOverdue => [
+            "O seu motorista está atrasado",
+            "{driver} está atrasado, ou o seu telemóvel não responde. Se não está no carro, pode pedir outro ou cancelar, sem custos.\nA nossa central: {?office}",
+        ],
+        Message::Replaced => [
+            "Vem outro motorista",
+            "A sua viagem não começou a tempo, por isso vem {driver}. Procure {vehicle} {plate}. Se já está num carro, cancele sem custos.\nCódigo para o motorista: {?code}",
+        ],
+        Message::ObjectionRejected => [
+            "A sua reclamação foi analisada",
+            "A nossa central analisou a sua reclamação. A conta fica em {total}.",
         ],
         Message::JobChanged => [
             "O seu serviço foi alterado",

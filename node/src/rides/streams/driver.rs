@@ -406,6 +406,8 @@ None => FollowTarget::Booking { booking, trip },
             | EventKind::PaymentMethodChanged { .. }
             | EventKind::PassengerChanged { .. }
             | EventKind::JobChanged { .. }
+            | EventKind::DriverOverdue
+            | EventKind::ObjectionRejected
             | EventKind::SupplyCounted
             | EventKind::TrailExtended { .. }
             | EventKind::BookingCreated

@@ -302,6 +302,8 @@ fn log_event_view(
         | EventKind::PaymentMethodChanged { .. }
         | EventKind::PassengerChanged { .. }
         | EventKind::JobChanged { .. }
+        | EventKind::DriverOverdue
+        | EventKind::ObjectionRejected
         | EventKind::SupplyCounted
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)
@@ -352,6 +354,8 @@ const fn name(what: &EventKind) -> Option<EventName> {
         | EventKind::PaymentMethodChanged { .. }
         | EventKind::PassengerChanged { .. }
         | EventKind::JobChanged { .. }
+        | EventKind::DriverOverdue
+        | EventKind::ObjectionRejected
         | EventKind::SupplyCounted
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)

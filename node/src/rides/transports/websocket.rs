@@ -29,7 +29,6 @@ use axum::response::IntoResponse;
 use binary::{FrameRejection, Response, await_response};
 use domain::positions::validate::correct_future_times;
 use http_server::Principal;
-use http_server::access;
 use http_server::auth::Identity;
 use http_server::extractors::{Id, QueryParams, RequestContext};
 use http_server::problem::Problem;
@@ -38,6 +37,7 @@ use http_server::response::Reply;
 use http_server::server::IDLE_TIMEOUT;
 use http_server::sse::TIMER_GRID_MS;
 use http_server::subprotocol;
+use http_server::{access, devices};
 use proto::code::{Code, Refusal};
 use proto::edge::Refused;
 use proto::record::CityId;
@@ -137,6 +137,7 @@ access!(open: DRIVER | GATEWAY, Driver, unmetered, essential);
 /// * `cursor`: a new cursor, sent every 30 seconds. If no message comes for a minute, the
 ///   connection is lost. Open another one.
 /// * `error`: a message, or some of its positions, was refused. It has `code` and `detail`.
+///   `OTHER_DEVICE` means that another device of the driver is in the car.
 ///
 /// With `state=true`, the app also gets `driver_state` with the `driver`, and `trip_state` with
 /// each `trip`: after `hello`, and after every change. They may be repeated. `cursor` then comes
@@ -211,6 +212,7 @@ pub(crate) async fn open(
         stream,
         caller,
         sends_state,
+        is_in_car: false,
         invalid_messages: 0,
         last_message_at,
     });
@@ -236,6 +238,8 @@ struct OpenSocket {
     caller: Principal,
     /// True if the app reads nothing besides this socket, and so must notice its loss soon.
     sends_state: bool,
+    /// True if this device has been found in the driver's car since the last heartbeat.
+    is_in_car: bool,
     invalid_messages: u32,
     /// When the last message was complete.
     last_message_at: MonoMs,
@@ -327,6 +331,7 @@ impl OpenSocket {
         if let Err(refusal) = self.caller.revalidate(self.app.http.verifier.as_deref()) {
             return Err(CloseReason::ClosedByServer(close_code::POLICY, refusal.detail));
         }
+        self.is_in_car = false;
         let Self { app, driver, city, context, .. } = self;
         if let Err(refusal) = redirect::check_driver_region(app, *context, *driver, city).await {
             return Err(CloseReason::ClosedByServer(close_code::AGAIN, refusal.detail));
@@ -396,6 +401,13 @@ impl OpenSocket {
     ) -> Result<Option<Response>, CloseReason> {
         let now = self.app.clock.wall();
         self.last_message_at = self.app.clock.mono();
+        if !self.is_in_car && matches!(message, Message::Text(_) | Message::Binary(_)) {
+            if let Err(refusal) = Box::pin(self.check_in_car()).await? {
+                let number = binary::frame_number(&message);
+                return send_error(socket, number, &refusal).await.map(|()| None);
+            }
+            self.is_in_car = true;
+        }
         let taken: Result<Option<Response>, FrameRejection> = match message {
             Message::Text(text) => match self.handle_positions(&text, now) {
                 // The other positions of the message were stored, so it does not count as a bad
@@ -433,6 +445,17 @@ impl OpenSocket {
                 Ok(None)
             }
         }
+    }
+
+    /// Returns the refusal for positions from outside the car. They count against the driver's rate
+    /// limit, because each may cost a request to the leader.
+    async fn check_in_car(&self) -> Result<Result<(), Refusal>, CloseReason> {
+        let checked = devices::check_in_car(&self.app.http, &self.caller).await;
+        if checked.is_err() {
+            let admitted = self.app.http.rate_limits.admit_pings(self.driver, 1);
+            admitted.map_err(|it| CloseReason::ClosedByServer(close_code::POLICY, it.detail))?;
+        }
+        Ok(checked)
     }
 
     /// Takes the positions of a message. Returns the first reason if some were refused, and fails

@@ -139,8 +139,9 @@ pub(crate) fn first_payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentI
         trip.collection,
         Collection::CASH_PAID | Collection::TERMINAL | Collection::Account | Collection::Wallet
     );
-    let waits = matches!(trip.collection, Collection::Card | Collection::Wallet)
-        && trip.review.is_some_and(|reason| reason != ReviewReason::LowPrice);
+    let waits =
+        matches!(trip.collection, Collection::Card | Collection::Wallet | Collection::NOT_PAID)
+            && trip.review.is_some_and(|reason| reason != ReviewReason::LowPrice);
     let status = match (is_charged(trip), is_paid) {
         (false, _) => return (api::PaymentStatus::Pending, None),
         _ if waits => api::PaymentStatus::Waiting,
@@ -173,6 +174,7 @@ pub(crate) fn trip_with(
     let distance_m = measure::driven_m(&trip);
     let fare = fare(&trip);
     let is_unnamed = trip.rider.is_street() && trip.rider_card.name == domain::rides::street::NAME;
+    let follows_lost_car = trip.notes().follows_lost_car;
     let called_off = trip.state == TripState::Cancelled;
     let (first_status, payment_id) = first_payment(&trip);
     let payment_status = visible_status(relation, &trip, details.payment.unwrap_or(first_status));
@@ -238,6 +240,9 @@ pub(crate) fn trip_with(
             accuracy_m: car.accuracy_m,
         }),
         eta_sec: details.approach.eta_sec,
+        car_silent: details.approach.is_silent,
+        promised_at_ms: is_waiting.then_some(trip.spec.pickup_by.0),
+        follows_lost_car,
         distance_m,
         odometer_km: trip.ending.as_ref().and_then(|it| it.odometer_m).map(km),
         dropoff: trip.ending.as_ref().and_then(|it| it.dropoff).map(Into::into),

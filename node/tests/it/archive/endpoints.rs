@@ -20,7 +20,8 @@ const NEED_THE_DATABASE: &str = "booking booking_link booking_route bookings can
     rider_totals trail trip";
 
 /// The other operations that are compared. Most of the commands are refused for an old ride.
-const MAY_NEED_THE_DATABASE: &str = "active add_tip answer_safety_check arrive books can_accept \
+const MAY_NEED_THE_DATABASE: &str = "active add_tip another_car answer_safety_check arrive books \
+    can_accept \
     can_book cancel_booking cancel_trip change_booking driver end events follow_link itinerary \
     launch list_bookings list_drivers list_holds list_trips list_unpaid_payments locate no_show \
     object_to_bill offer_booking offers pause pay pay_share promised_bookings rate_trip \

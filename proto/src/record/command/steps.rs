@@ -56,6 +56,9 @@ pub enum TripStep {
         /// What the rider has added at the terminal, in minor units.
         tip_minor: u32,
     },
+    /// The rider or staff give up on the driver before the start, so that another booking replaces
+    /// this one. Needs feature level 3.
+    AnotherCar,
 }
 
 /// The new way of a trip.
@@ -84,6 +87,9 @@ pub struct CarLocation {
     pub seen_at: Option<WallMs>,
     /// What the driver's phone says about the step. Unlike the other fields, it can be a lie.
     pub report: Option<StepReport>,
+    /// Whether the car has sent no position for a minute. Only steps that cancel the trip have it.
+    /// Needs feature level 3.
+    pub is_silent: Option<bool>,
 }
 
 /// When and where a driver took a step, according to their phone.

@@ -194,6 +194,11 @@ pub enum EventKind {
     JobChanged {
         booking: BookingId,
     },
+    /// The rider of a trip may ask for another car. Needs feature level 3.
+    DriverOverdue,
+    /// The office has checked an objection, and the payer still owes the subject, or a part of it.
+    /// Needs feature level 3.
+    ObjectionRejected,
 }
 
 /// Why an offer ended without a trip.

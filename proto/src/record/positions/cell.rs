@@ -62,7 +62,8 @@ impl Quality {
     }
 }
 
-/// The direction of a moving car. It tells the carriageways of a divided road apart.
+/// The direction in which a car moves, or last moved. It tells the carriageways of a divided road
+/// apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Course {
     /// In degrees clockwise from north, 0 to 359.
@@ -75,7 +76,7 @@ pub struct Course {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CarPosition {
     pub point: Point,
-    /// `None` if the car stands, or if its direction is unknown.
+    /// `None` if the car's direction is unknown.
     pub course: Option<Course>,
 }
 

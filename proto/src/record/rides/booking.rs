@@ -353,6 +353,22 @@ pub struct Booking {
     /// True if the last SMS to its caller or passenger has failed. They have no app, so the desk
     /// must ring them.
     pub sms_failed: bool,
+    /// `Some(true)` if the ride has lost a car in which the rider may be sitting. A replacement
+    /// inherits it. Needs feature level 3.
+    pub follows_lost_car: Option<bool>,
+    /// Needs feature level 3.
+    pub unbilled_ride: Option<Box<UnbilledRide>>,
+}
+
+/// A ride that a driver has started without a network, on a trip that was cancelled meanwhile. It
+/// has no bill, so the office must settle it. Needs feature level 3.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnbilledRide {
+    pub trip: TripId,
+    /// The car's call sign, or else its plate.
+    pub car: String,
+    /// When the driver's first late step arrived.
+    pub reported_at: WallMs,
 }
 
 impl Booking {
@@ -409,6 +425,8 @@ impl Booking {
             reserve_minor: payment.reserve_minor,
             transfer: None,
             sms_failed: false,
+            follows_lost_car: None,
+            unbilled_ride: None,
         }
     }
 

@@ -232,6 +232,31 @@ pub struct Trip {
     pub region: RegionId,
     /// The last edit since the last transition.
     pub last_edit: Option<Edit>,
+    /// `None` if there is nothing to note. Needs feature level 3.
+    pub pickup_notes: Option<PickupNotes>,
+}
+
+/// What the cluster knows about a pickup beyond the driver's steps. Needs feature level 3.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PickupNotes {
+    /// When the car was found standing at the pickup, although its driver had reported no arrival.
+    pub stood_at: Option<WallMs>,
+    /// Whether the rider was told that they may ask for another car.
+    pub is_rider_warned: bool,
+    /// Whether the driver's phone was silent when the trip was cancelled, so that it may not know
+    /// of that. This is assumed if a stalled driver is replaced.
+    pub was_silent: bool,
+    /// [`Booking::follows_lost_car`](super::booking::Booking::follows_lost_car) at the assignment.
+    pub follows_lost_car: bool,
+}
+
+/// What the leader of a trip has observed before the start. Needs feature level 3.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PickupObservation {
+    /// The car has stood at the pickup.
+    CarStood,
+    /// The driver is silent past the promised time, or is very late.
+    DriverOverdue,
 }
 
 /// Identifies a change of a ride that is no transition, such as a new price. It is a hybrid logical
@@ -291,6 +316,11 @@ pub struct Ending {
 }
 
 impl Trip {
+    /// Returns the notes about the pickup, which are empty for most trips.
+    pub fn notes(&self) -> PickupNotes {
+        self.pickup_notes.unwrap_or_default()
+    }
+
     /// Returns the next place of this trip: the pickup, a stop on the way, or its end. `None` if
     /// the trip is over, or if the rider is aboard without a destination. A shared car may serve
     /// other trips first.

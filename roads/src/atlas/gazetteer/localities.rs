@@ -35,7 +35,7 @@ pub(super) struct Area {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Localities {
+pub(crate) struct Localities {
     pub(super) all: Vec<Locality>,
     /// `None` if there are no localities.
     plane: Option<Plane>,
@@ -43,7 +43,7 @@ pub(super) struct Localities {
 }
 
 impl Localities {
-    pub(super) fn from_features(features: &[Feature]) -> Self {
+    pub(crate) fn from_features(features: &[Feature]) -> Self {
         let locality = |Feature { kind, name, aliases, line, .. }: &Feature| {
             let mut all: Vec<String> =
                 aliases.split(';').chain([name.as_str()]).flat_map(words).collect();
@@ -84,6 +84,11 @@ impl Localities {
         let local = nearest(LOCALITY_RADIUS_M, &is_possible).or(stated);
         let town = local.filter(|it| self.all[*it].kind != Kind::District).or(stated);
         Area { local, town: town.or_else(|| nearest(TOWN_RADIUS_M, &|it| it.kind == Kind::Town)) }
+    }
+
+    /// Returns the name of the town or village of a place.
+    pub(crate) fn town(&self, at: Point) -> Option<&str> {
+        Some(&self.all[self.area_at(at, "").town?].name)
     }
 
     /// Returns a line of an address with the name of an area at its end.

@@ -18,6 +18,7 @@ pub mod prices;
 pub mod read_probe;
 pub mod regions;
 pub mod rush;
+pub mod unstarted_ride;
 pub mod wallets;
 pub mod way_back;
 pub mod write_probe;
@@ -142,6 +143,8 @@ pub struct City {
     pub pictures: Cell<usize>,
     /// Number of hails that their driver accepted.
     pub hailed_rides: Cell<u64>,
+    /// Number of rides whose rider was aboard without a Start.
+    pub unstarted_rides: Cell<u64>,
     pub waiting_bills: Cell<WaitingBillStats>,
     /// Checks from the two sides of cuts.
     pub position_probes: RefCell<Vec<Probe>>,
@@ -217,6 +220,7 @@ impl City {
             old_records: OldRecords::default(),
             pictures: Cell::default(),
             hailed_rides: Cell::default(),
+            unstarted_rides: Cell::default(),
             waiting_bills: Cell::default(),
             position_probes: RefCell::default(),
             opened: Cell::default(),
@@ -421,6 +425,9 @@ impl City {
         }
         if self.plan.has(Feature::Archive) {
             old_records::audit(&self).await;
+        }
+        if self.plan.has(Feature::UnstartedRides) && self.rested.get().is_some() {
+            unstarted_ride::run(&self, HONEST_RIDES_AT).await;
         }
         if self.plan.sets_clocks() {
             let found = bills::check(self.people.take_honest_rides(HONEST_RIDES_AT).await);

@@ -31,6 +31,8 @@ pub enum Feature {
     UnknownOutcomes,
     /// Drivers' phones fall silent, and return
     SilentPhones,
+    /// A rider is aboard without a Start, gets a second car, and calls for help
+    UnstartedRides,
     /// Staff take some bookings, half of them for later
     DeskBookings,
     /// Nodes split cells at the smallest load
@@ -76,6 +78,7 @@ pub const EXCLUSIONS: &[Exclusion] = &[
             Feature::Hails,
             Feature::ActorPanics,
             Feature::SilentPhones,
+            Feature::UnstartedRides,
             Feature::SmallGains,
             Feature::CalmStretch,
             Feature::LongFault,

@@ -121,6 +121,8 @@ pub const ALL: &[SeededBug] = &[
     bug("outage-is-absence", "a failed read of the database counts as no records", ARCHIVE),
     bug("lost-wake", "some applied commands wake no actor", ORDINARY),
     bug("cancel-bypasses-actor", "a running trip actor misses a cancellation", ORDINARY),
+    bug("sos-forgets-lost-cars", "an emergency ignores a car whose trip was cancelled", ORDINARY),
+    bug("aboard-pays-no-show", "a second car earns a no-show fee from a rider aboard", ORDINARY),
 ];
 
 const ORDINARY: &str = "";

@@ -452,6 +452,7 @@ fn count_effects(feature: Feature, city: &City, outcome: &Outcome) -> u64 {
         Feature::Emergencies => city.cluster.centre().map_or(0, |it| it.alarms().len() as u64),
         Feature::LiveMap => city.pictures.get() as u64,
         Feature::Hails => city.hailed_rides.get(),
+        Feature::UnstartedRides => city.unstarted_rides.get(),
         Feature::ActorPanics => outcome
             .actor_panics
             .values()

@@ -2,6 +2,7 @@
 
 use super::OpenSocket;
 use crate::positions::frames;
+use axum::extract::ws::Message;
 use futures_util::future::BoxFuture;
 use http_server::auth::Identity;
 use proto::Scope;
@@ -52,6 +53,12 @@ impl OpenSocket {
         self.app.metrics.ping("refused", bad.into());
         Ok((pings, bad))
     }
+}
+
+/// Returns the number of a message that is a frame.
+pub(super) fn frame_number(message: &Message) -> Option<u32> {
+    let Message::Binary(bytes) = message else { return None };
+    Some(Frame::first(bytes).ok()??.number)
 }
 
 /// Waits for the reply. Without one, it waits forever.
