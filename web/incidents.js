@@ -72,11 +72,16 @@ export async function watchIncidents() {
 }
 
 /** Returns what the desk says about a job whose rider or driver has called. @param {LiveJob} job */
-export function emergencyNote({ car }) {
-    const calls = known.filter(({ trip_id }) => trip_id && trip_id === car?.trip_id);
+export function emergencyNote({ car, rider_id, status }) {
+    // The emergency may follow a car that this job has lost, so its rider counts too.
+    const isUnderWay = ['SEARCHING', 'ASSIGNED', 'ARRIVED', 'IN_PROGRESS'].includes(status);
+    const calls = known.filter(
+        (call) =>
+            (call.trip_id && call.trip_id === car?.trip_id) || (isUnderWay && call.rider_id === rider_id),
+    );
     if (calls.some(({ driver_id }) => !driver_id))
-        return 'The rider may be in danger. Do not tell the driver.';
-    return calls.length ? 'The driver has pressed the emergency button.' : '';
+        return 'Emergency: the rider may be in danger. Do not tell the driver.';
+    return calls.length ? 'Emergency: the driver has pressed the button.' : '';
 }
 
 /** Returns the name of the caller, or what is known instead. @param {Incident} incident */
@@ -86,9 +91,9 @@ export const callerOf = ({ name, rider_id, driver_id }) =>
 /** Returns the place in words. @param {Incident['address']} address */
 export function placeOf(address) {
     if (!address) return 'unknown';
-    const { street, between = [], plus_code } = address;
-    if (!street) return plus_code;
-    return between.length ? `${street}, near ${between.join(' and ')}` : street;
+    const { street, between = [], town, plus_code } = address;
+    const near = street && between.length > 0 && `near ${between.join(' and ')}`;
+    return [street ?? plus_code, near, town].filter(Boolean).join(', ');
 }
 
 /** Whom the cluster informs. @type {Record<string, string>} */

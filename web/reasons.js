@@ -75,6 +75,10 @@ const REVIEWS = {
 /** Returns an empty text for a ride that is not marked. @param {string | null} [reason] */
 export const reviewText = (reason) => (reason ? (REVIEWS[reason] ?? sentence(words(reason))) : '');
 
+/** Describes a ride that the office must settle. @param {{ car: string }} ride */
+export const unbilledText = ({ car }) =>
+    `${car ? `Car ${car}` : 'The first car'} drove this ride without a network, and it has no bill. Settle it with the driver and the rider.`;
+
 /** Why a payment failed. @type {Record<string, string>} */
 const FAILURES = {
     CARD_MISSING: 'the rider has no saved card',
@@ -88,11 +92,13 @@ const FAILURES = {
  * Returns the status of a payment, and what it waits for or why it failed.
  * @param {Pick<Payment, 'status'> & Partial<Payment>} payment
  */
-export function paymentText({ status, reason, objected, charge_at_ms }) {
+export function paymentText({ status, reason, objected, objection, charge_at_ms }) {
+    const said = objection ? `: “${objection}”` : '';
     if (charge_at_ms) return `Waits for the payer until ${time(charge_at_ms)}, and is then charged`;
-    if (status === 'WAITING') return `Waits for the office${objected ? ': the payer has objected' : ''}`;
+    if (status === 'WAITING')
+        return `Waits for the office${objected ? `: the payer has objected${said}` : ''}`;
     const why = reason ? `: ${FAILURES[reason] ?? words(reason)}` : '';
-    return sentence(words(status)) + why + (objected ? '. The payer has objected' : '');
+    return sentence(words(status)) + why + (objected ? `. The payer has objected${said}` : '');
 }
 
 /** @param {string} actor */

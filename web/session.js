@@ -246,7 +246,7 @@ function offer(title, link, before, firm) {
     return new Promise((resolve) => {
         const name = h('input', { required: true, maxlength: 64, autocomplete: 'name' });
         const welcome = link.join
-            ? h('label', t('Your name, first name first'), name)
+            ? h('label', t('Your name, in full and first name first'), name)
             : h('p', t('You are invited. The link works once, so sign in on the device that you will use.'));
         const digits = h('input', { inputmode: 'numeric', minlength: 4, maxlength: 4, autocomplete: 'off' });
         const card = h('label', { hidden: true }, t('Last four digits of your card'), digits);

@@ -3,6 +3,7 @@
 /** @import { LiveJob, LiveJobs, Vehicles } from '../dev/types' */
 
 import { sentence, some, words } from '../format.js';
+import { unbilledText } from '../reasons.js';
 import { DAY_MS } from '../zones.js';
 import { dateOf } from './when.js';
 
@@ -23,6 +24,9 @@ export const STATUSES = {
     COMPLETED: { group: 'Ended', shape: 'done', text: 'Completed' },
     CANCELLED: { group: 'Ended', shape: 'off', text: 'Cancelled' },
 };
+
+/** The group of ended jobs that a driver has driven without a bill. */
+export const TO_SETTLE = 'To settle';
 
 export class Jobs {
     /** The most urgent first. @type {LiveJob[]} */
@@ -60,7 +64,8 @@ export class Jobs {
 
     /** Returns a job, or the one that has replaced it. @param {string | null} id */
     find(id) {
-        return id ? this.#withLater().find((job) => job.booking_id === id || job.replaces === id) : undefined;
+        const all = id ? this.#withLater() : [];
+        return all.find((job) => job.booking_id === id) ?? all.find((job) => job.replaces === id);
     }
 
     /**
@@ -98,7 +103,18 @@ export const isLate = ({ status, late_at_ms }, now) =>
     status === 'EXPIRED' || now >= (late_at_ms ?? Infinity);
 
 /** Returns a job's group in the list. @param {LiveJob} job @param {number} now */
-export const groupOf = (job, now) => STATUSES[isLate(job, now) ? 'SEARCHING' : job.status].group;
+export function groupOf(job, now) {
+    const { group } = STATUSES[isLate(job, now) ? 'SEARCHING' : job.status];
+    return job.unbilled_ride && group === 'Ended' ? TO_SETTLE : group;
+}
+
+/** Returns what a dispatcher must know about a job's car. Empty if it is as expected. @param {LiveJob} job */
+export function carNote({ car, unbilled_ride }) {
+    if (unbilled_ride) return unbilledText(unbilled_ride);
+    if (car?.left_without_start)
+        return 'The car has left the pickup without Start. The passenger may be in it.';
+    return car?.silent ? "The driver's phone has been silent for over a minute." : '';
+}
 
 /** Returns the name of the person who rides. @param {LiveJob} job */
 export const nameIn = ({ passenger_name, rider_name }) => passenger_name || rider_name || 'Erased rider';

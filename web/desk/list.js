@@ -9,10 +9,20 @@ import { country, duration, money, number, sentence, words } from '../format.js'
 import { emergencyNote } from '../incidents.js';
 import { zoneOf } from '../names.js';
 import { empty } from '../ui.js';
-import { addressOf, groupOf, isLate, kindsOf, labelOf, nameIn, STATUSES } from './jobs.js';
+import {
+    addressOf,
+    carNote,
+    groupOf,
+    isLate,
+    kindsOf,
+    labelOf,
+    nameIn,
+    STATUSES,
+    TO_SETTLE,
+} from './jobs.js';
 import { clock, dayOf } from './when.js';
 
-const GROUPS = [...new Set(Object.values(STATUSES).map(({ group }) => group))];
+const GROUPS = [...new Set([TO_SETTLE, ...Object.values(STATUSES).map(({ group }) => group)])];
 /** How many rows each key moves. @type {Record<string, number>} */
 const STEPS = { ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10, End: Infinity, Home: -Infinity };
 /** The statuses of payments that a dispatcher should know. @type {Record<string, string>} */
@@ -101,12 +111,14 @@ export class JobList {
         const rowOf = (/** @type {LiveJob} */ job) => {
             const { booking_id: id } = job;
             const lack = job.car ? 'The car is late. Call the driver.' : reason(id) || 'No car yet.';
-            const why = emergencyNote(job) || (isLate(job, now) ? lack : '');
+            const emergency = emergencyNote(job);
+            const isUrgent = isLate(job, now) || !!job.unbilled_ride || !!job.car?.left_without_start;
+            const why = emergency || (isUrgent ? carNote(job) || lack : '');
             const source = JSON.stringify([job, why, age(job, now), zoneOf(job.city_id)]);
             const known = this.#rows.get(id);
             const row = known?.row ?? h('div', { id, key: id, role: 'option', 'aria-selected': 'false' });
             if (known?.source !== source) {
-                row.className = `job${why ? ' late' : ''}`;
+                row.className = `job${emergency ? ' emergency' : why ? ' late' : ''}`;
                 show(row, ...cells(job, now, why));
             }
             rows.set(id, { row, source });
@@ -168,7 +180,7 @@ function cells(job, now, why) {
     const isWaiting = ['Needs a car', 'Car is coming', 'Later'].includes(group);
     const isUnpromised = job.promise_ended && status === 'SCHEDULED';
     const note = [
-        why,
+        why || carNote(job),
         isUnpromised && `Car ${job.call_sign} will not come. Any car may get this ride.`,
         job.sms_failed && isWaiting && 'Our SMS has failed. Call them.',
     ]

@@ -198,7 +198,9 @@ function rows(job, known, now) {
     const line = (/** @type {import('../dom.js').Child[]} */ ...parts) =>
         parts.some(Boolean) && h('span', { class: 'line' }, ...parts.map((part) => part && h('span', part)));
     const { make, model, color } = trip?.driver.vehicle ?? {};
-    const eta = trip?.eta_sec ? `in ${duration(Math.max(120, trip.eta_sec))}` : null;
+    const age_s = car?.position_age_sec;
+    const seen = car?.silent ? 'none for over a minute' : typeof age_s === 'number' && `${age_s} s old`;
+    const eta = trip?.eta_sec && !car?.silent ? `in ${duration(Math.max(120, trip.eta_sec))}` : null;
     const wants = booking && [
         labelOf(booking.vehicle_type),
         job.share && 'shared',
@@ -234,6 +236,7 @@ function rows(job, known, now) {
                   )
                 : wants?.filter(Boolean).join(', '),
         ],
+        ['Position', seen],
         [
             'Waits until',
             job.status === 'ARRIVED' && trip?.wait_until_ms ? clock(trip.wait_until_ms, zone) : null,

@@ -90,7 +90,7 @@ export async function assertDocumented(stage) {
             const { protocol, origin, pathname } = new URL(url);
             const isOther =
                 !/^(http|ws):$/.test(protocol) || origin === stage.payments || method === 'OPTIONS';
-            if (isOther || /^\/(ride|drive|pay|console)\//.test(pathname)) continue;
+            if (isOther || /^\/(ride|drive|pay|track|console)\//.test(pathname)) continue;
             assert(
                 operations.some((operation) => operation.test(`${method} ${pathname}`)),
                 `${method} ${pathname} is not documented`,

@@ -18,6 +18,7 @@ const LONGEST = [
     'phones-locked',
     'phones-kinds',
     'countries',
+    'pickups',
     'paying',
     'phones-card',
     'phones-regions',

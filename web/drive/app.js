@@ -33,7 +33,7 @@ import { t } from '../texts.js';
 import { url } from '../url.js';
 import { currentAdvice } from './advice.js';
 import { comingJobsRow } from './coming.js';
-import { duty, startDuty } from './duty.js';
+import { duty, startDuty, useThisDevice } from './duty.js';
 import { continueHail, followHail, hailButton, isOwnOffer } from './hail.js';
 import { busyAreas, busyAreasRow } from './hotspots.js';
 import { jobScreen } from './job.js';
@@ -211,6 +211,11 @@ function alerts() {
             ),
         );
     if (!isOnDuty()) return null;
+    if (duty.isElsewhere) {
+        const text = h('p', t('Your position comes from another phone. Is this one in the car?'));
+        const use = button(t('Use this phone'), () => go('online'), 'chip', { disabled: isPending('duty') });
+        return h('div', { class: 'note bad lead', role: 'alert' }, text, use);
+    }
     if (duty.gap_ms) {
         const seen = () => {
             duty.gap_ms = 0;
@@ -320,6 +325,7 @@ await startCommands({
     prepare,
     async applied(command, response) {
         answered(command);
+        if (['duty', 'accept', 'step'].includes(command.name)) useThisDevice();
         await continueHail(command, response);
         return applied(command, response);
     },

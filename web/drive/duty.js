@@ -4,7 +4,7 @@
 
 import { token } from '../api.js';
 import { me } from '../phone/account.js';
-import { pendingSteps } from '../phone/commands.js';
+import { isPending, pendingSteps } from '../phone/commands.js';
 import { background, backoff, call, isSilent, network, origin } from '../phone/network.js';
 import { asPing, here } from '../phone/position.js';
 import { render } from '../phone/shell.js';
@@ -41,8 +41,11 @@ const EVERY = { trail: 2, poll: 3, upload: 60, uploadAfterGap: 15, exchange: 60 
 /** In `localStorage`, because a browser may discard a page in the background without telling it. */
 const LAST_SENT = 'hansom.drive.sent';
 
-/** `gap_ms` is the last time without positions, until the driver has seen it. */
-export const duty = { gap_ms: 0 };
+/**
+ * `gap_ms` is the last time without positions, until the driver has seen it. `isElsewhere` is true while
+ * another device of the driver is in the car. This page then neither sends nor records positions.
+ */
+export const duty = { gap_ms: 0, isElsewhere: false };
 
 /** @type {WebSocket | null} */
 let socket = null;
@@ -91,7 +94,9 @@ export function startDuty() {
  * A start or a stop counts no earlier than the last position that the cluster has, so none may overtake it.
  */
 const maySendPositions = () =>
-    !isCheckingGap && !pendingSteps().some((step) => ['start', 'pause'].includes(actionOf(step)));
+    !isCheckingGap &&
+    !duty.isElsewhere &&
+    !pendingSteps().some((step) => ['start', 'pause'].includes(actionOf(step)));
 
 /** @param {number} ticks */
 function tick(ticks) {
@@ -108,7 +113,8 @@ function tick(ticks) {
     else if (Date.now() - heardAt > SILENCE_MS) hangUp();
     ticksSincePing += 1;
     if (isPingDue()) ping();
-    const aboard = shift.jobs.filter(({ trip }) => hasBegun(afterSteps(trip, pendingSteps())));
+    const own = duty.isElsewhere ? [] : shift.jobs;
+    const aboard = own.filter(({ trip }) => hasBegun(afterSteps(trip, pendingSteps())));
     if (here.now && isDue('trail')) for (const { trip } of aboard) void record(trip.trip_id, here.now);
     noteGap(aboard);
     if (isDue(aboard.some(({ hasGap }) => hasGap) ? 'uploadAfterGap' : 'upload')) uploadTrails();
@@ -152,11 +158,27 @@ function ping() {
 }
 
 /** For a network that lets no WebSocket through, and for the seconds until the next one is open. */
-const postPosition = background(async () => {
-    if (!here.now || !isOnDuty() || !maySendPositions()) return;
-    await call('POST', me.path.join('/location'), { body: asPing(here.now) });
-    noteSent();
-});
+const postPosition = background(
+    async () => {
+        if (!here.now || !isOnDuty() || !maySendPositions()) return;
+        await call('POST', me.path.join('/location'), { body: asPing(here.now) });
+        noteSent();
+    },
+    (refusal) => noteRefusal(refusal.problem.code),
+);
+
+/** @param {string | undefined} code with which positions were refused */
+function noteRefusal(code) {
+    // A position may have overtaken the button that makes this device the one in the car.
+    if (code !== 'OTHER_DEVICE' || isPending('duty', 'accept', 'step')) return;
+    duty.isElsewhere = true;
+}
+
+/** Sends positions again, after the driver has pressed a button on this device. */
+export function useThisDevice() {
+    if (duty.isElsewhere) localStorage.removeItem(LAST_SENT);
+    duty.isElsewhere = false;
+}
 
 const uploadTrails = background(async () => {
     await settle();
@@ -206,6 +228,7 @@ function hangUp() {
 function onMessage(message) {
     [heardAt, failures, cursor] = [Date.now(), 0, message.cursor ?? cursor];
     if (message.type === 'offer') setOffer(message);
+    if (message.type === 'error') noteRefusal(message.code);
     if (message.type === 'advice') setAdvice(message);
     if (message.type === 'offer_ended' && message.offer_id === offer?.offer_id) setOffer(null);
     takeMessage(message);

@@ -33,6 +33,7 @@ import {
 import { exactPlace, here, point } from '../phone/position.js';
 import { ask, closePanel, openPanel, say } from '../phone/shell.js';
 import { kept, placeInput } from '../place-input.js';
+import { distanceM } from '../route.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 import { amountDue, isPredictable, stepsOf } from './offline.js';
@@ -64,6 +65,9 @@ import { trailOf } from './trail.js';
 
 /** How long a new destination is sent again without a connection, in milliseconds. */
 const CHANGE_MS = 60_000;
+/** A car within this distance is at the pickup, and one beyond the second has left it, in metres. */
+const AT_PICKUP_M = 100;
+const LEFT_PICKUP_M = 300;
 const AMOUNT = { inputmode: 'decimal', pattern: '[0-9]+([.,][0-9]+)?' };
 const CODE = { inputmode: 'numeric', pattern: '[0-9]{4}', maxlength: 4, required: true };
 
@@ -189,7 +193,9 @@ function nextOf(job) {
             trip,
             t('No-show'),
             'no-show',
-            t('The booking ends, and {name} pays the cancellation fee.', { name }),
+            trip.follows_lost_car
+                ? t('The booking ends without a fee, because {name} may be in an earlier car.', { name })
+                : t('The booking ends, and {name} pays the cancellation fee.', { name }),
         );
         return {
             title: t('Waiting for {name}', { name }),
@@ -344,6 +350,27 @@ function itinerary({ trip_id: current }) {
     return h('div', { class: 'plan' }, h('h2', t('Your stops')), rows(...stops.map(line)));
 }
 
+/**
+ * Asks a driver who has left the pickup without Start, because their ride would have no bill.
+ * @param {Trip} trip
+ */
+function startReminder(trip) {
+    const [job, place] = [jobOf(trip.trip_id), exactPlace()];
+    if (!job || !place || hasBegun(trip) || trip.pickup.approximate) return null;
+    const away_m = distanceM(place, trip.pickup);
+    job.wasAtPickup ||= away_m <= AT_PICKUP_M;
+    if (!job.wasAtPickup || away_m <= LEFT_PICKUP_M) return null;
+    const question = trip.delivery
+        ? t('Do you have the parcel?')
+        : t('Is {name} in your car?', { name: firstName(trip.rider.name) });
+    return h(
+        'div',
+        { class: 'note bad lead', role: 'alert' },
+        h('p', h('strong', question, ' '), t('You have left the pickup, and the ride has not started.')),
+        button(t('Start'), () => start(trip), 'chip', { disabled: isSending() }),
+    );
+}
+
 /** @param {Job} job @param {Next} next @returns {Child[]} */
 function underWay(job, { title, place, label, act, other }) {
     const { trip } = job;
@@ -376,6 +403,7 @@ function underWay(job, { title, place, label, act, other }) {
             leadsWithPlace ? title : where,
             isDriving && typeof eta_sec === 'number' && minutes(eta_sec),
         ),
+        startReminder(trip),
         !!pickup_at_ms &&
             !hasBegun(trip) &&
             note(h('strong', t('Booked for {time}', { time: when(pickup_at_ms) }))),
@@ -505,7 +533,7 @@ function ended(job) {
                 ? t('{name} did not come.', { name })
                 : last?.by === 'RIDER'
                   ? t('{name} has cancelled.', { name })
-                  : last?.by === 'SYSTEM' && t('It was cancelled, or given to a nearer car.');
+                  : last?.by === 'SYSTEM' && t('It was cancelled, or given to another car.');
         return [lead(t('Ride cancelled'), why), share, done];
     }
     const paid = dotted(

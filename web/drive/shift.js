@@ -30,6 +30,7 @@ import { prune, upload, uploadAgain } from './trail.js';
  * @property {boolean} [isPutAside] true if the driver has turned to another trip while the end waits for the
  *     network
  * @property {boolean} [hasGap] true if the cluster has missed live positions of this ride
+ * @property {boolean} [wasAtPickup] true if the car has been there
  * @property {number} [earned_minor] the driver's share, after the end
  * @property {number} [stars] the driver's rating of the rider
  */
@@ -395,6 +396,15 @@ export function settle() {
 const repeat = (command) =>
     call(command.method, new Url(command.path), requestOptions(command)).catch(unlessRetryable);
 
+/** Nobody has pressed a button, so this page may lie forgotten at home. */
+async function goOnlineAgain() {
+    const path = me.path.join('/online');
+    await call('POST', path, { body: { automatic: true } }).catch((error) => {
+        if (codeOf(error) !== 'BAD_REQUEST') throw error;
+        return call('POST', path); // A region of 0.2.0 does not know the field.
+    });
+}
+
 /** Follows docs/guides/apps/phone-backup.md, "Continue in a new region". */
 async function restore() {
     await runExchange().catch(unlessRetryable);
@@ -420,7 +430,7 @@ async function restore() {
         if (hasBegun(job.trip)) await upload(trip_id).catch(unlessRetryable);
     }
     if (isOnDuty() && !shift.jobs.some(({ trip }) => !isOver(trip)))
-        await call('POST', me.path.join('/online')).catch(unlessRetryable);
+        await goOnlineAgain().catch(unlessRetryable);
     isNewRegion = false;
     backUp();
 }

@@ -154,7 +154,9 @@ function objectionOf({ payment_id, status, total_minor, currency }, name) {
                 ? 'The bill then leads the list of unpaid ones. It remains a debt until they pay it, or the office settles it.'
                 : 'Nothing is then charged until they pay the bill, or the office settles it.',
         button: 'Record the objection',
-        run: () => request('POST', url('/v1/payments/{id}/objection', { id: payment_id }), { body: {} }),
+        fields: [{ ...REASON, max: 280 }],
+        run: ({ reason }) =>
+            request('POST', url('/v1/payments/{id}/objection', { id: payment_id }), { body: { reason } }),
     };
 }
 
@@ -549,17 +551,26 @@ async function linkOf({ booking_id }) {
  * @param {string} name of the rider
  * @returns {Question}
  */
-export function anotherDriver({ trip_id, driver_id, driver }, name) {
+export function anotherDriver({ trip_id, driver_id, driver, car_silent }, name) {
+    const path = url('/v1/trips/{id}', { id: trip_id });
+    const cancel = (/** @type {Record<string, string>} */ { reason }) =>
+        request('POST', path.join('/cancel'), {
+            body: { reason: reason || null },
+            headers: { 'X-Driver-ID': driver_id },
+        });
+    const question = { title: 'Find another driver?', button: 'Find another driver', danger: true };
+    if (!car_silent) {
+        const text = `It counts as a cancellation by ${driver.name}, and ${name} need not book again.`;
+        return { ...question, text, fields: [REASON], run: cancel };
+    }
     return {
-        title: 'Find another driver?',
-        text: `It counts as a cancellation by ${driver.name}, and ${name} need not book again.`,
-        button: 'Find another driver',
-        danger: true,
-        fields: [REASON],
-        run: ({ reason }) =>
-            request('POST', url('/v1/trips/{id}/cancel', { id: trip_id }), {
-                body: { reason: reason || null },
-                headers: { 'X-Driver-ID': driver_id },
+        ...question,
+        text: `The phone of ${driver.name} is silent, so they get no strike. Call ${name} first: they may be in the car.`,
+        run: (values, key) =>
+            request('POST', path.join('/another-car'), { body: {}, key }).catch((error) => {
+                // A cluster that is being upgraded from 0.2.0 can only cancel for the driver.
+                if (error instanceof Refusal && error.problem.code === 'NOT_READY') return cancel(values);
+                throw error;
             }),
     };
 }

@@ -23,6 +23,7 @@ import {
     reasonText,
     reviewText,
     summary,
+    unbilledText,
     winner,
 } from '../reasons.js';
 import { isSeen, seen, whileSeen } from '../sight.js';
@@ -228,6 +229,7 @@ function page(known, map, again) {
                 ),
             ],
         }),
+        booking.unbilled_ride ? h('p', { class: 'note' }, unbilledText(booking.unbilled_ride)) : null,
         replaced_by
             ? h('p', { class: 'note' }, link(replaced_by, 'Another booking'), ' replaces this one.')
             : null,

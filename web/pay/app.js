@@ -3,7 +3,7 @@
 import { Refusal, request } from '../api.js';
 import { h, show } from '../dom.js';
 import { distance, duration, money } from '../format.js';
-import { mayObject, unpaidText } from '../phone/bill.js';
+import { mayObject, objectionFields, unpaidText } from '../phone/bill.js';
 import {
     actions,
     button,
@@ -84,7 +84,7 @@ function choices(bill) {
     if (status === 'PAID') return [note(t('This bill is paid. Thank you.'))];
     if (status === 'WRITTEN_OFF') return [note(t('The office has waived this bill.'))];
     const label = payment_method === 'WALLET' ? t('Pay from your wallet') : t('Pay by card');
-    const object = () => run(() => post('objection', { body: {} }));
+    const object = () => draw(objectionForm(bill));
     return [
         (status === 'FAILED' ? warning : note)(unpaidText(bill)),
         actions(
@@ -92,6 +92,24 @@ function choices(bill) {
             button(label, () => run(() => payWithBank(post)), 'main'),
         ),
     ];
+}
+
+/** @param {LinkedBill} bill */
+function objectionForm(bill) {
+    const onsubmit = (/** @type {SubmitEvent} */ event) => {
+        event.preventDefault();
+        const reason = new FormData(/** @type {HTMLFormElement} */ (event.target)).get('reason');
+        void run(() => post('objection', { body: { reason } }));
+    };
+    return h(
+        'form',
+        { class: 'stack', onsubmit },
+        ...objectionFields(bill.status),
+        actions(
+            button(t('Back'), () => draw(...choices(bill))),
+            button(t('Yes, object'), () => {}, 'main', { type: 'submit' }),
+        ),
+    );
 }
 
 /** @param {Child[]} state */

@@ -1,8 +1,9 @@
 // Why a bill is not paid yet, in words for its payer. The rider's page and the page of a payment link share
 // them.
 
+import { h } from '../dom.js';
 import { t } from '../texts.js';
-import { when } from './parts.js';
+import { field, when } from './parts.js';
 
 /** @import { LinkedBill, Payment } from '../dev/types' */
 
@@ -25,10 +26,16 @@ const FAILURES = {
 export const mayObject = ({ status, objected }) => ['WAITING', 'FAILED'].includes(status) && !objected;
 
 /** Says what an objection does. A failed bill remains a debt. @param {string} status of the bill */
-export const objectionEffect = (status) =>
+const objectionEffect = (status) =>
     status === 'WAITING'
         ? t('Nothing is charged until the office has checked this bill.')
         : t('The office will check this bill. Until then, call the office to book a ride.');
+
+/** The form of an objection. @param {string} status of the bill */
+export const objectionFields = (status) => [
+    h('p', objectionEffect(status)),
+    field(t('What is wrong?'), 'reason', { maxlength: 280 }),
+];
 
 /**
  * Explains a bill that waits, has failed, or lacks the bank's confirmation.

@@ -75,6 +75,11 @@ export class Incident {
         return this.#entries.findLast((entry) => entry.raised || entry.safe)?.safe === true;
     }
 
+    /** True if the caller has called the emergency number, so that the emergency is no secret. */
+    get isLoud() {
+        return this.#entries.some(({ raised }) => raised && !raised.silent);
+    }
+
     /** Adds an entry. A full disk does not keep it from being sent. @param {Omit<SosEntry, 'n'>} content */
     async add(content) {
         const entry = { n: (this.#entries.at(-1)?.n ?? this.#first - 1) + 1, at_ms: Date.now(), ...content };

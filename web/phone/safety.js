@@ -13,14 +13,14 @@ import { ask, openPanel, render } from './shell.js';
 export const EMERGENCY = t('Emergency');
 
 /**
- * The button for the bar.
+ * The button for the bar. After a silent alert it looks as before, because the other person may see it.
  * @param {() => SosCaller} caller what the page knows of the person and their ride
  */
 export const emergencyButton = (caller) =>
     button(
-        [icon('shield'), emergency.open ? t('SOS is on') : t('SOS')],
+        [icon('shield'), emergency.open?.isLoud ? t('SOS is on') : t('SOS')],
         () => openEmergency(caller),
-        emergency.open ? 'sos raised' : 'sos',
+        emergency.open?.isLoud ? 'sos raised' : 'sos',
     );
 
 /** @param {() => SosCaller} caller */

@@ -5,7 +5,7 @@ import { h } from '../dom.js';
 import { accountRows, emergencyContacts, me, readContacts, startAccount } from '../phone/account.js';
 import { startCommands } from '../phone/commands.js';
 import { emergency, Incident } from '../phone/incident.js';
-import { background, call, network } from '../phone/network.js';
+import { background, call, codeOf, network } from '../phone/network.js';
 import { office } from '../phone/office.js';
 import { actions, button, firstName, icon, lead, note, roundButton, row, rows } from '../phone/parts.js';
 import { here, located, point } from '../phone/position.js';
@@ -126,6 +126,7 @@ function openMenu() {
 async function applied({ name }, response) {
     if (name === 'book') await follow(response, bookedRide);
     if (name === 'cancel') take({ booking: response });
+    if (name === 'another-car') readJourney();
     // The stream may have brought this change already, and a newer price with it.
     if (name === 'stops' && response.stops_version !== journey?.trip?.stops_version) take({ trip: response });
     if (name === 'book' || name === 'stops') await setDraft(null);
@@ -139,7 +140,8 @@ async function applied({ name }, response) {
 
 /** @param {Command} command @param {unknown} refusal */
 async function refused({ name }, refusal) {
-    complain(refusal);
+    if (name === 'another-car' && codeOf(refusal) === 'WAIT_LONGER') say(t('Your driver is still coming.'));
+    else complain(refusal);
     if (name === 'stops') await setDraft(null);
     readPrices();
     readRider();

@@ -1,7 +1,7 @@
 // The screens of a booking: the search, the car on its way, the ride, and its end.
 
 import { h } from '../dom.js';
-import { money } from '../format.js';
+import { duration, money } from '../format.js';
 import { pushRow } from '../phone/account.js';
 import { isPending, send } from '../phone/commands.js';
 import { patiently } from '../phone/network.js';
@@ -30,6 +30,7 @@ import {
 import { openEmergency } from '../phone/safety.js';
 import { ask, closePanel, complain, openWhenRead, say } from '../phone/shell.js';
 import { PAID } from '../receipt.js';
+import { distanceM } from '../route.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 import { setDraft } from './draft.js';
@@ -44,6 +45,17 @@ import { askTip, lateTipButton } from './tip.js';
 /** @import { Booking, SosCaller, Trip } from '../dev/types' */
 /** @import { Journey } from './journey.js' */
 
+/** The page shows the age of a position from this one on, in milliseconds. */
+const OLD_MS = 30_000;
+/** An older position gives no estimate. */
+const SILENT_MS = 60_000;
+/** A driver who is this late may be replaced, as in `domain::rides::trip::pickup`. */
+const LATE_MS = 300_000;
+/** A car beyond this distance does not wait at the pickup, in metres. */
+const AWAY_M = 500;
+
+/** @param {Journey} journey */
+const positionAge = ({ car, seen }) => (car && seen ? Date.now() - seen.local_ms : 0);
 /** @param {Trip} trip */
 const hasBegun = ({ status }) => status === 'IN_PROGRESS' || status === 'PAUSED';
 /** @param {Trip} trip */
@@ -191,10 +203,13 @@ function searching(journey) {
 }
 
 /** @param {Journey} journey @param {Trip} trip */
-function headline({ eta_sec, stops_before }, trip) {
+function headline(journey, trip) {
+    const { eta_sec, stops_before, is_silent } = journey;
     const name = firstName(trip.driver.name);
     const eta =
         typeof eta_sec === 'number' &&
+        !is_silent &&
+        positionAge(journey) < SILENT_MS &&
         !(trip.destination.unknown && trip.status !== 'DRIVER_ASSIGNED') &&
         minutes(eta_sec);
     const others =
@@ -205,7 +220,7 @@ function headline({ eta_sec, stops_before }, trip) {
     const [stop] = stopsAhead(trip);
     if (trip.status === 'DRIVER_ASSIGNED')
         return lead(
-            t('{name} is on the way', { name }),
+            is_silent ? t('We cannot see {name}', { name }) : t('{name} is on the way', { name }),
             others || t('To {place}', { place: nameOf(trip.pickup) }),
             eta,
         );
@@ -224,6 +239,36 @@ function headline({ eta_sec, stops_before }, trip) {
         trip.delivery ? t('Your parcel is on its way') : t('On your way'),
         others || t('To {place}', { place: nameOf(stop ?? trip.destination) }),
         eta,
+    );
+}
+
+/**
+ * Says what is known of a car that is silent or late. Only the rider knows whether they are in it, so they
+ * decide whether another one comes.
+ * @param {Journey} journey
+ * @param {Trip} trip
+ */
+function carNote(journey, { trip_id, status, driver, pickup, promised_at_ms }) {
+    const { car, is_silent } = journey;
+    const name = firstName(driver.name);
+    const age_ms = positionAge(journey);
+    const late_ms = Date.now() - (promised_at_ms ?? Infinity);
+    const facts = [
+        is_silent && t('The phone of {name} is silent. It may only be showing another app.', { name }),
+        age_ms >= OLD_MS &&
+            t('The car was last seen {duration} ago.', { duration: duration(Math.round(age_ms / 1_000)) }),
+    ].filter(Boolean);
+    // A driver can press Arrive from anywhere.
+    const isAway = status === 'DRIVER_ASSIGNED' || (!!car && distanceM(car, pickup) > AWAY_M);
+    const isOverdue = is_silent ? late_ms >= 0 : isAway && late_ms > LATE_MS;
+    if (!isOverdue) return facts.length > 0 && note(facts.join(' '));
+    const replace = () => send('another-car', 'POST', url('/v1/trips/{id}/another-car', { id: trip_id }));
+    return h(
+        'div',
+        { class: 'stack note bad' },
+        h('p', facts.join(' ') || t('{name} is late.', { name })),
+        h('p', h('strong', t('Not in the car? You can get another one, or cancel, free of charge.'))),
+        button(t('Get another car'), replace, 'main', { disabled: isPending('another-car') }),
     );
 }
 
@@ -252,6 +297,10 @@ function underWay(journey, trip, caller) {
     return [
         h('div', { 'aria-live': 'polite' }, headline(journey, trip)),
         journey.safety === 'asked' && safetyQuestion(trip, caller),
+        carNote(journey, trip),
+        !!trip.follows_lost_car &&
+            !hasBegun(trip) &&
+            note(t('Are you in the first car already? Then cancel this one, free of charge.')),
         h(
             'div',
             { class: 'person' },

@@ -17,6 +17,9 @@ import { readRider } from './rider.js';
  * @property {Booking} booking
  * @property {Trip | null} [trip]
  * @property {LatLng} [car]
+ * @property {{ ping_ms: number, local_ms: number }} [seen] the time of the car's last position, by its own
+ *     clock and by this phone's
+ * @property {boolean} [is_silent] true if the cluster has had no position of the car for a minute
  * @property {number | null} [eta_sec] the time to the next place
  * @property {number | null} [stops_before] the stops of other riders that come first
  * @property {Route} [route] the way ahead
@@ -37,6 +40,8 @@ const POLL_MS = 3_000;
 const STREAM_LIFETIME_MS = 60_000;
 /** A search without any car on duty has ended after this time, by the default policy. */
 const LONG_SEARCH_MS = 65_000;
+/** A stream repeats the car's position every five seconds. After this time without one, a read says why. */
+const POSITION_GAP_MS = 12_000;
 /** How long a driver's phone may take to bring the trip to a new region. */
 const RESTORE_MS = 60_000;
 
@@ -47,6 +52,8 @@ let listening = new AbortController();
 let downSince = null;
 /** Counts the states from the stream. A reading that began before the last one may be older than it. */
 let changes = 0;
+/** When the stream last had a position, or the page last asked why it had none. */
+let checkedAt = Date.now();
 
 /** @param {Booking} booking */
 export const isOpen = ({ status }) => ['SCHEDULED', 'PENDING', 'ASSIGNED'].includes(status);
@@ -76,11 +83,21 @@ function noteLongSearch() {
     if (searchedMs > LONG_SEARCH_MS && !journey?.all_busy) void update({ all_busy: true });
 }
 
+/** Keeps the age of the car's position up to date, and finds out if its phone has fallen silent. */
+function watchCar() {
+    if (!journey?.trip || !isOpen(journey.booking)) return;
+    render();
+    if (downSince || Date.now() - checkedAt < POSITION_GAP_MS) return;
+    checkedAt = Date.now();
+    readJourney();
+}
+
 /** Continues the stored journey. */
 export async function startJourney() {
     network.addEventListener('move', () => journey && open({ ...journey, cursor: '' }));
     setInterval(() => downSince && Date.now() - downSince >= POLL_MS && readJourney(), POLL_MS);
     setInterval(noteLongSearch, POLL_MS);
+    setInterval(watchCar, POLL_MS);
     const stored = await recall('journey');
     if (stored) open(stored);
 }
@@ -122,7 +139,14 @@ export function take({ booking, trip }) {
         if (isOpen(known) && !isOpen(booking)) readRider();
     }
     if (journey.trip && journey.trip.trip_id !== journey.booking.trip_id)
-        Object.assign(journey, { trip: null, car: undefined, eta_sec: null, stops_before: null });
+        Object.assign(journey, {
+            trip: null,
+            car: undefined,
+            seen: undefined,
+            is_silent: false,
+            eta_sec: null,
+            stops_before: null,
+        });
     const steps = journey.trip?.transitions.length ?? 0;
     if (trip && trip.trip_id === journey.booking.trip_id && trip.transitions.length >= steps) {
         const [before, now] = [journey.trip?.payment_status, trip.payment_status];
@@ -177,12 +201,14 @@ async function listen(own, signal) {
 /** @param {Journey} own @param {string} event @param {any} data */
 function onEvent(own, event, data) {
     if (data.safety_check) own.safety ??= 'asked';
-    if (data.what === 'REASSIGNED') say(t('A nearer driver is coming instead.'));
+    if (data.what === 'REASSIGNED') say(t('Another driver is coming instead.'));
     if (event === 'position') {
-        moveCar(own, data);
+        checkedAt = Date.now();
+        moveCar(own, data, data.seen_at_ms);
         if (!own.stops_before) own.eta_sec = data.eta_sec;
     } else if (event === 'approach') {
         [own.stops_before, own.eta_sec] = [data.stops_before, data.eta_sec];
+        [checkedAt, own.is_silent] = [Date.now(), false];
         if (data.hidden) delete own.car;
     } else if (data.booking?.replaced_by) {
         readJourney();
@@ -194,9 +220,10 @@ function onEvent(own, event, data) {
     render();
 }
 
-/** @param {Journey} own @param {LatLng} car */
-function moveCar(own, { lat, lng }) {
-    own.car = { lat, lng };
+/** @param {Journey} own @param {LatLng} car @param {number} ping_ms */
+function moveCar(own, { lat, lng }, ping_ms) {
+    [own.car, own.is_silent] = [{ lat, lng }, false];
+    if (own.seen?.ping_ms !== ping_ms) own.seen = { ping_ms, local_ms: Date.now() };
     if (!own.route?.leg || !advance(own.route, own.car)) return;
     delete own.route.leg;
     readRoute();
@@ -247,7 +274,8 @@ async function read(own) {
         const next = await call('GET', url('/v1/bookings/{id}', { id: booking.replaced_by }));
         if (own !== journey) return;
         if (booking.cancellation_reason === 'EDITED') say(t('The office has changed your ride.'));
-        else if (booking.trip_id) say(t('Your driver cannot come. We are finding you another one.'));
+        else if (booking.trip_id && booking.cancelled_by !== 'RIDER')
+            say(t('Your driver cannot come. We are finding you another one.'));
         return void follow(next);
     }
     /** @type {Trip | null} */
@@ -257,6 +285,7 @@ async function read(own) {
     take({ booking, trip });
     own.stops_before = trip?.stops_before ?? null;
     own.eta_sec = trip?.eta_sec ?? null;
-    if (trip?.current_location) moveCar(own, trip.current_location);
+    own.is_silent = !!trip?.car_silent;
+    if (trip?.current_location) moveCar(own, trip.current_location, trip.current_location.at_ms);
     else if (typeof trip?.eta_sec === 'number') delete own.car; // It is hidden while it serves other riders.
 }

@@ -4,7 +4,7 @@ import { sleep } from '../api.js';
 import { h } from '../dom.js';
 import { money, sentence } from '../format.js';
 import { me } from '../phone/account.js';
-import { mayObject, objectionEffect, unpaidText } from '../phone/bill.js';
+import { mayObject, objectionFields, unpaidText } from '../phone/bill.js';
 import { isPending, send } from '../phone/commands.js';
 import { background, call, isRetryable, patiently, unlessRetryable } from '../phone/network.js';
 import { actions, button, note, row, rows, warning, when } from '../phone/parts.js';
@@ -243,8 +243,9 @@ const amountOf = ({ total_minor, currency }) => ({ amount: money(total_minor, cu
 
 /** @param {Payment} bill */
 async function object({ payment_id, status }) {
-    if (await ask(t('Object to this bill?'), () => [h('p', objectionEffect(status))], t('Yes, object')))
-        await send('objection', 'POST', url('/v1/payments/{id}/objection', { id: payment_id }));
+    const answer = await ask(t('Object to this bill?'), () => objectionFields(status), t('Yes, object'));
+    if (answer)
+        await send('objection', 'POST', url('/v1/payments/{id}/objection', { id: payment_id }), answer);
 }
 
 /** Follows a tip after the ride, or with `null` none. @param {Payment | null} tip */

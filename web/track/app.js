@@ -21,6 +21,8 @@ const POLL_MS = 3_000;
 const ENDED_POLL_MS = 30_000;
 /** The page says so if a position is older than this, in seconds. */
 const OLD_S = 30;
+/** A stream repeats the car's position every five seconds. After this time without one, a read says why. */
+const POSITION_GAP_MS = 12_000;
 /** @type {Record<string, Pin['kind']>} */
 const KINDS = { PICKUP: 'pickup', STOP: 'stop', DROPOFF: 'destination' };
 /** @type {Record<string, string>} */
@@ -32,7 +34,7 @@ document.body.append(h('main', h('div', { class: 'stage' }, map.element), sheet)
 let isFitted = false;
 
 /** Returns the heading, and the line below it. @param {Tracking} ride @returns {[string, string]} */
-function wording({ status, delivery, driver, pickup_at_ms, time_zone, position, caller, stops }) {
+function wording({ status, delivery, driver, pickup_at_ms, time_zone, position, car_silent, caller, stops }) {
     const who = driver ?? t('The driver');
     switch (status) {
         case 'SCHEDULED': {
@@ -46,6 +48,7 @@ function wording({ status, delivery, driver, pickup_at_ms, time_zone, position, 
         case 'SEARCHING':
             return [t('Looking for a car'), t('It appears here as soon as a driver accepts.')];
         case 'COMING':
+            if (car_silent) return [t('We cannot see {name}', { name: who }), t('The ride is still booked.')];
             return [
                 t('{name} is on the way', { name: who }),
                 position ? t('to the pickup') : t('The map shows the car once this pickup is next.'),
@@ -141,6 +144,14 @@ function details(ride) {
         ),
         status === 'SEARCHING' && h('div', { class: 'progress' }),
         isAlarm && whereabouts(ride),
+        !!ride.car_silent &&
+            h(
+                'p',
+                { class: 'note' },
+                t('The phone of {name} is silent. It may only be showing another app.', {
+                    name: ride.driver ?? t('The driver'),
+                }),
+            ),
         !isAlarm && age && age > OLD_S
             ? h(
                   'p',
@@ -200,21 +211,27 @@ async function read() {
 
 /** Shows the events of one stream, until it ends. @param {Tracking} shown */
 async function listen(shown) {
-    const { signal } = new AbortController();
+    const gap = new AbortController();
+    const { signal } = gap;
+    let timer = 0;
     let stops_before = 0;
     for await (const { event, data } of events(url('/v1/track/stream'), { headers, signal })) {
+        clearTimeout(timer);
+        if (event === 'position') timer = setTimeout(() => gap.abort(), POSITION_GAP_MS);
         if (event === 'changed') [shown, stops_before] = [await read(), 0];
         if (event === 'approach') {
             ({ stops_before } = data);
             const position = data.hidden ? null : shown.position;
             const route = position && !stops_before ? shown.route : [];
-            shown = setRide({ ...shown, eta_sec: data.eta_sec, position, route });
+            shown = setRide({ ...shown, car_silent: false, eta_sec: data.eta_sec, position, route });
         }
         if (event === 'position') {
             const route = { line: shown.route, read_at_ms: readAt };
             const eta_sec = stops_before ? shown.eta_sec : data.eta_sec;
             const hasLeft = !stops_before && advance(route, data.position);
-            shown = hasLeft ? await read() : setRide({ ...shown, ...data, eta_sec, route: route.line });
+            shown = hasLeft
+                ? await read()
+                : setRide({ ...shown, ...data, car_silent: false, eta_sec, route: route.line });
         }
     }
 }

@@ -80,12 +80,15 @@ async function objectByLink(stage, page, ada, dee) {
     await page.see('more than twice the expected price');
     await page.audit('pay-waiting');
     await page.click('Object');
+    await page.fill('What is wrong?', 'We never went that far');
+    await page.audit('pay-objection');
+    await page.click('Yes, object');
     await page.see('You have objected');
 
     const office = await stage.browser();
     await office.signIn('support');
     await office.click('Unpaid');
-    await office.see('the payer has objected');
+    await office.see('the payer has objected: “We never went that far”');
     await office.checkLayout('bills', { axe: true });
     await office.click('Settle');
     await office.see(/Quote: .* for .* Measured price: /, 'dialog');

@@ -150,7 +150,9 @@ await scenario({ settings }, async (stage) => {
     await rider.click('Alert silently');
     await rider.see('has not arrived yet');
     await rider.reload();
-    await rider.click('SOS is on');
+    await rider.see('SOS');
+    assert(await rider.run('return !document.querySelector(".raised")'), 'the driver could see the alert');
+    await rider.click('SOS');
     await rider.see('Text 112');
     await rider.audit('ride-sos-offline');
     assert.deepEqual(await incidents(), []);
@@ -171,7 +173,7 @@ await scenario({ settings }, async (stage) => {
     await stage.api('POST', `/v1/sos/${incident_id}/acknowledge`, {});
     await rider.see('An agent is helping you');
     await stage.api('POST', `/v1/sos/${incident_id}/close`, { taps });
-    await rider.gone('SOS is on');
+    await rider.gone('An agent is helping you');
 
     await driver.see('No connection');
     await driver.until('Date.now() - localStorage["hansom.drive.sent"] > 11_000');

@@ -6,7 +6,7 @@ import { PLACES, scenario } from '../stage.mjs';
 
 const seller = { name: 'Sampleton Cabs', phone: '+358 9 555 0100' };
 const settings = { channels: { sms: { countries: ['358'] } } };
-const FIRST_LOAD_BYTES_MAX = 131_000;
+const FIRST_LOAD_BYTES_MAX = 133_000;
 const PHONE = { width: 360, height: 740, at: PLACES.hotel };
 
 await scenario({ sms: true, payments: true, city: { seller, country: 'FI' }, settings }, async (stage) => {
