@@ -30,10 +30,17 @@ impl Replicated {
         // An isolated node cannot tell whether the others go on, so it assumes that they do.
         let is_isolated = !hears_leader && self.is_in_minority();
         let is_cut_off = is_isolated || !hears_leader && self.expects_leader(here);
-        let mut lags = here.lags.lock();
+        let (mut lags, now) = (here.lags.lock(), self.0.clock.mono());
         if is_isolated {
-            lags.isolated_at = Some(self.0.clock.mono());
+            lags.isolated_at = Some(now);
         }
+        if self.0.sender.disk_monitor.is_stalled() {
+            lags.stalled_at = Some(now);
+        }
+        // When a disk recovers, the appends that have waited for it look like news from a leader.
+        let quorum_timeout_ms = self.0.settings.timers.quorum_timeout_ms();
+        let is_cut_off =
+            is_cut_off || lags.stalled_at.is_some_and(|at| now.since(at) <= quorum_timeout_ms);
         // Nobody falls behind in a group without a leader.
         if hears_leader || is_cut_off {
             lags.own.tick(elapsed_ms);

@@ -55,6 +55,8 @@ pub(crate) struct Lags {
     pub(super) own: LagTracker,
     /// When this replica last had no leader while its node saw only a minority of the cluster.
     pub(super) isolated_at: Option<MonoMs>,
+    /// When the disk of its node was last found stalled.
+    pub(super) stalled_at: Option<MonoMs>,
     /// The other members, while this replica leads.
     pub(super) members: BTreeMap<NodeId, LagTracker>,
 }

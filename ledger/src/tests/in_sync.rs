@@ -10,7 +10,7 @@ use crate::{Batch, Replicated, Store, Term};
 use proto::machine::Level;
 use proto::{GroupId, NodeId};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const NODES: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
 /// The key of group 0's commit index. Release 0.1.0 neither writes this row nor updates it.
@@ -137,6 +137,31 @@ async fn a_replica_that_gets_heartbeats_but_no_entries_is_out_of_sync() {
         sleep(Duration::from_secs(2)).await;
         assert_eq!(cluster.up[&node].check_caught_up(), Ok(()));
         assert_eq!(leader.redundancy().await, Redundancy::Whole);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_whose_disk_recovers_is_ready_only_once_it_has_caught_up() {
+    for was_leader in [false, true] {
+        let cluster = Cluster::settled(3, None).await;
+        let leader = cluster.leader(CLUSTER_GROUP).unwrap();
+        let node = if was_leader { leader } else { cluster.follower(CLUSTER_GROUP) };
+        let disk = &cluster.disks[&node].log;
+        disk.slow_down(Duration::from_millis(30));
+        disk.set_stalled(true);
+        let other = cluster.up.iter().find(|(id, _)| **id != node).unwrap().1;
+        for _ in 0..20 {
+            let new = NewDocument { expected: None, ..documents::new(0, "ann") };
+            let _may_lack_a_leader = timeout(Duration::from_secs(1), other.set_document(new)).await;
+            sleep(Duration::from_secs(1)).await;
+        }
+        let newest = other.watch_cluster_info().borrow().documents.get(NAME).copied();
+        disk.set_stalled(false);
+        let ledger = &cluster.up[&node];
+        while ledger.disk_fault().is_some() || ledger.check_caught_up().is_err() {
+            sleep(Duration::from_millis(5)).await;
+        }
+        assert!(cluster.versions(node).1 >= newest, "was the leader: {was_leader}");
     }
 }
 
