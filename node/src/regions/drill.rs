@@ -21,10 +21,10 @@ use actors::select;
 use domain::machine::Machine;
 use futures_util::future::join_all;
 use ledger::Ledger as _;
-use proto::code::Refusal;
+use proto::code::{Code, Refusal};
 use proto::random::RandomSource as _;
 use proto::record::{CityId, Driver};
-use proto::rpc::{DrillCounts, GetDrill, SettleTrip};
+use proto::rpc::{BackUp, DrillCounts, GetDrill, SettleTrip};
 use proto::{DriverId, RegionId, TripId, WallMs, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -349,7 +349,8 @@ impl RegionService {
             let has_copy = named.copy.is_some();
             let result = match trip_result {
                 TripResult::Over { ended, region: ended_in } => {
-                    self.end_trip_locally(region, SettleTrip { ended, region: ended_in }).await;
+                    let request = SettleTrip { ended, region: ended_in };
+                    self.end_trip_locally(region, named.driver, request).await;
                     "over"
                 }
                 TripResult::UnderWay | TripResult::Restored if has_copy => "restored",
@@ -372,7 +373,7 @@ impl RegionService {
     }
 
     /// Ends a trip that is over in the region `from`, unless that region had no right to end it.
-    async fn end_trip_locally(&self, from: RegionId, request: SettleTrip) {
+    async fn end_trip_locally(&self, from: RegionId, driver: DriverId, request: SettleTrip) {
         let trip = request.ended.trip;
         let settled = match self.is_stale_cancellation(from, &request).await {
             Ok(true) => {
@@ -384,6 +385,16 @@ impl RegionService {
             }
             Ok(false) => self.settle(request).await,
             Err(refusal) => Err(refusal),
+        };
+        // A restoration has bound the driver, and has failed before it stored the trip. Their phone
+        // has finished that trip, and so starts no further exchange. One without a copy frees them.
+        let settled = match settled {
+            Err(refusal) if refusal.code == Code::TripNotFound => {
+                let values = [(trip, Vec::new())].into();
+                let exchange = BackUp { driver, app: String::new(), keys: Vec::new(), values };
+                self.router.send(exchange, self.context()).await.result.map(drop)
+            }
+            settled => settled,
         };
         if let Err(refusal) = settled {
             tracing::warn!(
