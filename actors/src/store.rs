@@ -17,12 +17,13 @@ use ledger::{Ledger, Partitions, Refused, Selected};
 use proto::code::{Code, Refusal};
 use proto::machine::{Level, StateMachine};
 use proto::record::admin::desk::JobPage;
-use proto::record::admin::list::{ListPage, ListQuery};
+use proto::record::admin::list::{ListPage, ListQuery, ListRow};
 use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
 use proto::record::logins::{Logins, Person};
 use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use proto::record::notifications::{Contacts, RecipientDetails};
 use proto::record::payments::Accounts;
+use proto::record::people::notes::Notes;
 use proto::record::people::party::{Party, Profile};
 use proto::record::rides::trail::TrailPiece;
 use proto::record::{Booking, Driver, Key, Payment, Queue, Rider, Trip};
@@ -299,7 +300,15 @@ impl Store {
             let records = live.starting_at(listing::first_key(query).to_bytes());
             listing::page(query, now, records, |key| live.get(&key.to_bytes()))
         };
-        page.map_err(malformed)
+        let mut page = page.map_err(malformed)?;
+        if (self.env.level)() < Level::THIRD {
+            for row in &mut page.rows {
+                if let ListRow::Driver(driver) = row {
+                    driver.verified_until = None; // The node that asks may not know the field.
+                }
+            }
+        }
+        Ok(page)
     }
 
     /// Returns a partition's most urgent bookings, for display to human dispatchers.
@@ -420,6 +429,14 @@ impl Store {
         let contacts: Contacts =
             read_applied(&self.partitions, Key::Contacts(party))?.unwrap_or_default();
         Ok(RecipientDetails { contacts, phone, locale, is_connected: false })
+    }
+
+    pub(crate) async fn notes(&self, party: Party) -> Result<Notes, Refusal> {
+        match party {
+            Party::Rider(rider) => drop(self.rider(rider).await?),
+            Party::Driver(driver) => drop(self.driver(driver).await?),
+        }
+        Ok(read_applied(&self.partitions, Key::Notes(party))?.unwrap_or_default())
     }
 
     pub(crate) async fn logins(&self, person: Person) -> Result<Logins, Refusal> {

@@ -82,6 +82,10 @@ pub struct FoundPlaces {
 pub struct FoundPlace {
     /// What it is.
     pub kind: PlaceKind,
+    /// What a named place is, if that is known. Show it, because a station can have the name of
+    /// its town.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub category: Option<PlaceCategory>,
     /// The first line for a list, such as `Hotel Aurora`.
     pub name: String,
     /// The second line: a street, a district or both; may be empty.
@@ -91,8 +95,8 @@ pub struct FoundPlace {
     /// The position.
     #[serde(flatten)]
     pub at: LatLng,
-    /// True if words are `unmatched`, or if the map lacks the house number in `name`. The position
-    /// is then that of the nearest number, or else the middle of the street.
+    /// True if the position is a guess: for a district, a postcode, a street that reaches over
+    /// 500 m from it, if words are `unmatched`, or if the map lacks the house number in `name`.
     pub approximate: bool,
     /// The typed words that do not fit this place, as they were typed. One may name another
     /// town, so let a person confirm such a result. Absent if all fit.
@@ -112,6 +116,33 @@ api_enum! {
         Address,
         /// A street.
         Street,
+    }
+}
+
+api_enum! {
+    /// What a named place is.
+    #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+    pub enum PlaceCategory {
+        /// An airport, or one of its terminals.
+        Airport,
+        /// A railway or metro station.
+        RailwayStation,
+        /// A bus station.
+        BusStation,
+        /// A bus stop.
+        BusStop,
+        /// A ferry terminal.
+        FerryTerminal,
+        /// A hospital.
+        Hospital,
+        /// A hotel or hostel.
+        Hotel,
+        /// A park or garden.
+        Park,
+        /// A town, a village or a district.
+        Locality,
+        /// The area of a postcode.
+        Postcode,
     }
 }
 

@@ -3,7 +3,7 @@
 //! What people search for is personal, so no error or log line contains it.
 
 use crate::http_client::{ServiceClient, builder};
-use api::{FoundPlace, LatLng, PlaceKind};
+use api::{FoundPlace, LatLng, PlaceCategory, PlaceKind};
 use proto::quota::{FairPool, Holder};
 use reqwest::{Client, Url};
 use serde_json::Value;
@@ -74,7 +74,9 @@ fn place(feature: &Value, is_number_first: bool) -> Option<(FoundPlace, Vec<Stri
         Some(number) => format!("{street} {number}"),
         None => street.to_owned(),
     });
-    let town = text("district").or(text("city")).unwrap_or_default().to_owned();
+    let town =
+        ["district", "city"].into_iter().filter_map(text).find(|it| Some(*it) != text("name"));
+    let town = town.unwrap_or_default().to_owned();
     let (kind, name, detail) = match text("name") {
         Some(name) if text("type") == Some("street") => (PlaceKind::Street, name.to_owned(), town),
         Some(name) => (PlaceKind::Place, name.to_owned(), house.unwrap_or(town)),
@@ -83,6 +85,29 @@ fn place(feature: &Value, is_number_first: bool) -> Option<(FoundPlace, Vec<Stri
     let facts = feature["properties"].as_object()?.values().filter_map(Value::as_str);
     let address = String::new();
     let unmatched = Vec::new();
-    let place = FoundPlace { kind, name, detail, address, at, approximate: false, unmatched };
+    let category =
+        category(text("osm_key").unwrap_or_default(), text("osm_value").unwrap_or_default());
+    // Photon returns one piece of a street, and does not say how long the whole is.
+    let approximate = matches!(category, Some(PlaceCategory::Locality | PlaceCategory::Postcode))
+        || kind == PlaceKind::Street;
+    let place = FoundPlace { kind, category, name, detail, address, at, approximate, unmatched };
     Some((place, facts.map(str::to_owned).collect()))
+}
+
+/// Interprets the tag of OpenStreetMap by which Photon has classified a place.
+fn category(key: &str, value: &str) -> Option<PlaceCategory> {
+    Some(match (key, value) {
+        (_, "postcode" | "postal_code") => PlaceCategory::Postcode,
+        ("place", "house" | "square" | "farm" | "isolated_dwelling") => return None,
+        ("place", _) | ("boundary", "administrative") => PlaceCategory::Locality,
+        ("aeroway", "aerodrome" | "terminal") => PlaceCategory::Airport,
+        ("railway", "station" | "halt") => PlaceCategory::RailwayStation,
+        ("amenity", "bus_station") => PlaceCategory::BusStation,
+        ("highway", "bus_stop") => PlaceCategory::BusStop,
+        ("amenity", "ferry_terminal") => PlaceCategory::FerryTerminal,
+        ("amenity", "hospital") => PlaceCategory::Hospital,
+        ("tourism", "hotel" | "hostel" | "motel" | "guest_house") => PlaceCategory::Hotel,
+        ("leisure", "park" | "garden") => PlaceCategory::Park,
+        _ => return None,
+    })
 }

@@ -220,6 +220,7 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
     booking.offers.retain(|(_, state)| *state == OfferState::Accepted);
     // These are only in a few copies, which a region of 0.2.0 could then not read.
     (booking.follows_lost_car, booking.unbilled_ride) = (None, None);
+    crate::rides::booking::desk::forget_call_taker(&mut booking);
     let trip = Trip {
         region: trip.id.region(),
         meter: Meter::default(),

@@ -23,9 +23,9 @@ use std::cmp::{Ordering, max_by_key};
 use std::iter::zip;
 
 fn details(external_id: Option<String>, name: String, profile: &Profile) -> Part {
-    let Profile { phone, pin, locale, quiet_ride, account: _, daily_allowance_minor: _ } =
+    let Profile { phone, pin, locale, quiet_ride, account: _, daily_allowance_minor: _, licence } =
         profile.clone();
-    Part::Details { external_id, name, phone, pin, locale, quiet_ride }
+    Part::Details { external_id, name, phone, pin, locale, quiet_ride, licence }
 }
 
 /// Returns the parts that are in a rider's record.
@@ -124,9 +124,9 @@ pub fn has_updates(ours: Option<&PersonCopy>, theirs: &PersonCopy, now: WallMs) 
 /// Sets a part that is in a rider's record.
 pub fn set_in_rider(rider: &mut Rider, part: Part) {
     match part {
-        Part::Details { external_id, name, phone, pin, locale, quiet_ride } => {
+        Part::Details { external_id, name, phone, pin, locale, quiet_ride, licence } => {
             (rider.external_id, rider.name) = (external_id, name);
-            rider.profile = Profile { phone, pin, locale, quiet_ride, ..rider.profile };
+            rider.profile = Profile { phone, pin, locale, quiet_ride, licence, ..rider.profile };
         }
         Part::Standing { account, daily_allowance_minor, tier } => {
             (rider.profile.account, rider.tier) = (account, tier);
@@ -153,9 +153,9 @@ pub fn set_in_driver(
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     match part {
-        Part::Details { external_id, name, phone, pin, locale, quiet_ride } => {
+        Part::Details { external_id, name, phone, pin, locale, quiet_ride, licence } => {
             (driver.external_id, driver.name) = (external_id, name);
-            driver.profile = Profile { phone, pin, locale, quiet_ride, ..driver.profile };
+            driver.profile = Profile { phone, pin, locale, quiet_ride, licence, ..driver.profile };
         }
         Part::Vehicle(..) if !driver.jobs.is_empty() => return Err(Code::DriverBusy),
         Part::Vehicle(city, vehicle) => {

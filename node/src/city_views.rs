@@ -7,8 +7,8 @@ use proto::record::CityId;
 use proto::record::pricing::fare::DistanceUnit;
 
 pub(crate) fn seller(seller: &Seller) -> api::Seller {
-    let Seller { name, address, tax_number, phone } = seller.clone();
-    api::Seller { name, address, tax_number, phone }
+    let Seller { name, address, tax_number, phone, terms_url, privacy_url } = seller.clone();
+    api::Seller { name, address, tax_number, phone, terms_url, privacy_url }
 }
 
 /// Returns the conventions of a city. `None` if it names no country.

@@ -212,7 +212,7 @@ codes! {
     StopsFixed = 5018, "STOPS_FIXED", final;
     /// The driver must end their earlier trip first.
     EarlierTripOpen = 5019, "EARLIER_TRIP_OPEN", final;
-    /// The driver has not waited long enough at the place.
+    /// The driver, or the rider who wants another car, has not waited long enough.
     WaitLonger = 5020, "WAIT_LONGER", final;
     /// The last position of the car is not at the place of this step, or there is none.
     NotAtPlace = 5021, "NOT_AT_PLACE", final;

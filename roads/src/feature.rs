@@ -21,7 +21,8 @@ pub(crate) struct Feature {
     pub(crate) aliases: String,
     /// The town of its postal address. May be empty.
     pub(crate) town: String,
-    /// Further words of its postal address, such as the postcode.
+    /// Its postcode and a line feed, if it has one, and then further words of its postal address.
+    /// Files from before 0.3.0 have a space in place of the line feed.
     pub(crate) postal: String,
     /// At least one point. The ring of an area runs clockwise, and that of a hole the other way.
     /// The sea is to the right of a coast. A named point has the place of its label, and then its
@@ -30,6 +31,11 @@ pub(crate) struct Feature {
 }
 
 impl Feature {
+    /// Returns its postcode, and the further words of its postal address. Either may be empty.
+    pub(crate) fn postal_parts(&self) -> (&str, &str) {
+        self.postal.split_once('\n').unwrap_or(("", &self.postal))
+    }
+
     pub(crate) fn nameless(kind: Kind, line: Vec<Point>) -> Self {
         let [name, street, number, aliases, town, postal] = Default::default();
         Self { kind, name, street, number, aliases, town, postal, line }

@@ -61,7 +61,7 @@ pub enum SourceError {
     Empty { path: PathBuf },
     /// The given files cannot be used together.
     #[error(
-        "give one OpenStreetMap file (.osm.pbf, .osm, .osm.gz), or two tables: nodes (node,lat,lon) and edges (from,to,length_km,travel_time_s); {given}"
+        "give one OpenStreetMap file (.osm.pbf, .osm, .osm.gz) with an optional table of addresses (LON,LAT,NUMBER,STREET), or two tables: nodes (node,lat,lon) and edges (from,to,length_km,travel_time_s); {given}"
     )]
     Combination {
         /// What was given instead.

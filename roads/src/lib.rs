@@ -47,7 +47,7 @@ mod tests;
 
 pub use address::Address;
 pub use atlas::gazetteer::{
-    AddressOrder, Found, FoundKind, Gazetteer, SearchOptions, unmatched_words,
+    AddressOrder, Category, Found, FoundKind, Gazetteer, SearchOptions, unmatched_words,
 };
 pub use atlas::{ClippedFeature, Tile, ZOOM_MAX};
 pub use build::{BuildError, BuildInput, build};
@@ -58,7 +58,7 @@ pub use input::SourceError;
 pub use map::{Map, Road, UnknownJunction};
 pub use matrix::{JUNCTIONS_MAX, Matrix, MatrixError, UNREACHABLE};
 pub use places::Places;
-pub use report::{Read, Report, Restrictions};
+pub use report::{Addresses, Read, Report, Restrictions};
 pub use roads::{OFF_ROAD_MAX_M, Roads, Settings, line_through};
 pub use routing::index::{Snap, SnapError};
 pub use routing::route::Route;

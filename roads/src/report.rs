@@ -47,6 +47,19 @@ pub struct Restrictions {
     pub malformed: u64,
 }
 
+/// The rows of a table of addresses, by what the build did with them.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct Addresses {
+    /// Houses on the map, including those that it already had.
+    pub on_map: u64,
+    /// Houses that are far from all its streets.
+    pub outside: u64,
+    /// Rows that cannot be read, or lack a number or a street.
+    pub bad_rows: u64,
+    /// What is wrong with the first of those, each with its line.
+    pub errors: Vec<String>,
+}
+
 /// The result of a build.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Report {
@@ -72,6 +85,9 @@ pub struct Report {
     pub shortcuts: u64,
     /// Areas, lines, houses and named places for the map and the place search.
     pub features: u64,
+    /// `None` without a table of addresses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<Addresses>,
     pub file_bytes: u64,
     /// Duration of the build, in milliseconds.
     pub took_ms: u64,
@@ -129,6 +145,11 @@ impl Report {
         row("states (edges, and edges amid a restriction)", self.states);
         row("turns", self.turns);
         row("arcs of the hierarchy", self.shortcuts);
+        if let Some(Addresses { on_map, outside, bad_rows, .. }) = self.addresses {
+            row("addresses of the table", on_map);
+            row("  skipped: outside the map", outside);
+            row("  skipped: bad rows", bad_rows);
+        }
         row("features of the map", self.features);
         row("file, kB", self.file_bytes.div_ceil(1_000));
         row("took, ms", self.took_ms);

@@ -60,37 +60,52 @@ impl Table {
         place.ok_or_else(|| SourceError::NoColumn { path: self.path.clone(), wanted: name.into() })
     }
 
-    /// Converts every row with `make`, except rows without any value, which spreadsheets write for
-    /// cells that were cleared. A table without rows is an error.
+    /// Converts every row with `make`. A bad row is an error, and so is a table without rows.
     pub(crate) fn collect<T>(
-        mut self,
+        self,
         mut make: impl FnMut(&Row<'_>) -> Result<T, SourceError>,
     ) -> Result<Vec<T>, SourceError> {
-        let mut made = Vec::new();
+        let (mut made, path) = (Vec::new(), self.path.clone());
+        self.for_each(|row| make(row?).map(|one| made.push(one)))?;
+        if made.is_empty() { Err(SourceError::Empty { path }) } else { Ok(made) }
+    }
+
+    /// Passes each row to `visit`, or else the reason why it is malformed. It skips rows without
+    /// any value, which spreadsheets write for cells that were cleared.
+    pub(crate) fn for_each(
+        mut self,
+        mut visit: impl FnMut(Result<&Row<'_>, SourceError>) -> Result<(), SourceError>,
+    ) -> Result<(), SourceError> {
         let mut record = StringRecord::new();
         let Self { path, header, separator, rows } = &mut self;
         let broken = |source| SourceError::Table { path: path.clone(), source };
         // If lines end with CR and LF, the library counts the LF as part of the next line. The
         // first row then has the line number of the header, and all rows are corrected by one.
         let mut late = None;
-        while rows.read_record(&mut record).map_err(broken)? {
+        loop {
+            match rows.read_record(&mut record) {
+                Ok(true) => {}
+                Ok(false) => return Ok(()),
+                Err(error) if error.is_io_error() => return Err(broken(error)),
+                Err(error) => {
+                    visit(Err(broken(error)))?;
+                    continue;
+                }
+            }
             let line = record.position().map_or(0, csv::Position::line);
             let line = line + *late.get_or_insert(u64::from(line == 1));
             let row = Row { path, header, record: &record, separator: *separator, line };
             if record.iter().all(str::is_empty) {
                 continue;
             }
-            if record.len() != header.len() {
+            visit(if record.len() == header.len() {
+                Ok(&row)
+            } else {
                 let column = record.len().min(header.len().saturating_sub(1));
                 let problem = format!("the row has {} of {} fields", record.len(), header.len());
-                return Err(row.field_error(column, problem));
-            }
-            made.push(make(&row)?);
+                Err(row.field_error(column, problem))
+            })?;
         }
-        if made.is_empty() {
-            return Err(SourceError::Empty { path: self.path });
-        }
-        Ok(made)
     }
 }
 

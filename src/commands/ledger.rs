@@ -131,6 +131,7 @@ fn kind(key: &[u8]) -> &'static str {
         Ok(Key::Contacts(_)) => "contacts",
         Ok(Key::Adjustment(..)) => "adjustments",
         Ok(Key::WalletEntry(..)) => "entries of wallets",
+        Ok(Key::Notes(_)) => "notes",
         Ok(Key::Logins(_)) => "logins",
         Ok(Key::Daybook(..)) => "rows of the daybook",
         Ok(Key::Secret(_)) => "secrets",

@@ -170,6 +170,10 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/trips/{id}/safety-check", "RGO"),
     ("POST /v1/drivers/{id}/offline", "DGOP"),
     ("DELETE /v1/drivers/{id}/kyc", "GO"),
+    ("GET /v1/riders/{id}/notes", "OPS"),
+    ("POST /v1/riders/{id}/notes", "OPS"),
+    ("GET /v1/drivers/{id}/notes", "OPS"),
+    ("POST /v1/drivers/{id}/notes", "OPS"),
     ("GET /v1/riders/{id}/contact", "RGOS"),
     ("PUT /v1/riders/{id}/contact", "RGO"),
     ("DELETE /v1/riders/{id}/contact", "RGOS"),
@@ -310,6 +314,7 @@ fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value)
         "POST /v1/sos/anonymous/close" => json!({ "reason": "a flood" }),
         "POST /v1/sos/{id}/close" => json!({ "taps": 1 }),
         _ if operation.ends_with("{id}/location") => json!({ "locations": [here] }),
+        _ if operation.ends_with("s/{id}/notes") => json!({ "text": "late" }),
         _ if operation.ends_with("{id}/contact") => json!({}),
         _ if operation.starts_with("PUT") && operation.ends_with("{device}") => {
             json!({ "kind": "fcm", "token": "token" })

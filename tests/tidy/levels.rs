@@ -12,7 +12,7 @@ use std::mem::take;
 /// The names of the released levels, in order.
 const RELEASED: [&str; 2] = ["Level::FIRST", "Level::SECOND"];
 /// The lines of shipped code that name a level other than the unreleased one.
-const RELEASED_USES: usize = 22;
+const RELEASED_USES: usize = 23;
 /// The fields and variants of the released levels, where types are stored or sent between nodes.
 const RELEASED_MEMBERS: [(&str, usize); 5] = [
     ("domain/src/", 126),

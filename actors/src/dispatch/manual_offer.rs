@@ -103,7 +103,8 @@ impl Offers {
         let Env { policy, eta, .. } = &*self.env;
         let record = self.peers.request(GetDriver { driver }).await?;
         if let Some(filter) = why_unfit(&record, &booking.requirements) {
-            let detail = format!("the driver does not fit the booking: {}", filter.as_str());
+            let (lacks, hint) = (filter.as_str(), filter.hint());
+            let detail = format!("the driver does not fit the booking: {lacks}{hint}");
             return Err(Refusal::new(Code::DriverUnsuitable, detail));
         }
         can_accept(&record, now)?;

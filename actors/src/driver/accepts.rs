@@ -58,7 +58,8 @@ impl DriverActor {
         let booking = job.offer.booking;
         let offer = job.offer.id;
         let after = job.after;
-        let request = AssignBooking { booking, offer, driver: self.id, card: driver.card(), after };
+        let request =
+            AssignBooking { booking, offer, driver: self.id, card: Box::new(driver.card()), after };
         let peers = Arc::clone(&self.peers);
         let actor = ctx.clone();
         ctx.spawn(async move {

@@ -300,6 +300,7 @@ impl Handlers {
             Follow(rpc) => self.followers.follow(rpc.follows).await,
             GetSurgeTables(rpc) => self.store.surge_tables(rpc).await,
             GetTravelTimes(rpc) => self.store.travel_times(rpc.id).await,
+            GetNotes(rpc) => self.store.notes(rpc.party).await,
             GetLogins(rpc) => self.store.logins(rpc.person).await,
             GetReach(rpc) => self.recipient_details(rpc.party).await,
             HasSocket(rpc) => Ok(self.sockets.has(rpc.session)),
@@ -335,7 +336,10 @@ impl Handlers {
         }
         let bypasses_actor = matches!(
             *command,
-            Command::RegisterDriver { .. } | Command::ChangeContacts { .. } | Command::Erase { .. }
+            Command::RegisterDriver { .. }
+                | Command::ChangeContacts { .. }
+                | Command::AddNote { .. }
+                | Command::Erase { .. }
         );
         if let Key::Driver(id) = command.subject()
             && !bypasses_actor

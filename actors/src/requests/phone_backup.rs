@@ -9,7 +9,8 @@
 //! * `ride`: the part of the rider's partition.
 //!
 //! If this node stops between the two commands, the driver is bound to a trip that nobody has. The
-//! next exchange of the phone restores it, or frees the driver if the phone has no copy.
+//! next exchange of the phone restores it, or frees the driver if the phone has no copy. If the
+//! trip ends in another region meanwhile, the failover drill frees them.
 
 mod exchange;
 mod phones;

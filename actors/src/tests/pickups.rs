@@ -271,6 +271,29 @@ async fn a_driver_who_cancels_at_the_pickup_without_arrive_may_have_the_rider() 
     assert_eq!(booking.unbilled_ride, None, "they knew of their own cancellation");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_driver_at_home_earns_nothing_from_a_guessed_pin_and_may_still_give_up() {
+    for (car, earns) in [(point(), true), (away(600), false)] {
+        for step in [TripStep::NoShow, TripStep::Start { pin: None }] {
+            let world = World::with_driver().await;
+            let mut details = samples::details();
+            details.pickup.is_approximate = true;
+            let draft = Ok(samples::draft(details, samples::terms_paid_by(Method::Card, 0)));
+            let request = CreateBooking { rider: ada(), draft, idempotency: None, replaces: None };
+            world.request(request).await.unwrap();
+            advance(1_000).await;
+            let trip = world.accept(dee()).await.unwrap();
+            world.step(&trip, TripStep::Arrive).await.unwrap();
+            for _ in 0..200 {
+                world.ping(dee(), car).await;
+                advance(1_900).await;
+            }
+            let trip = world.step(&trip, step).await.unwrap();
+            assert_eq!(trip.bill.is_some() || trip.waited_ms > 0, earns);
+        }
+    }
+}
+
 /// Returns a Start that the driver has pressed so many seconds ago.
 fn late_start(trip: &Trip, age_s: u32) -> DriverStep {
     DriverStep {

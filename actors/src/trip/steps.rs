@@ -22,7 +22,7 @@ impl Trips {
         let AssignBooking { booking, offer, driver, card, after } = request;
         let trip = self.env.trip_id(booking.slot());
         let rules = self.rules_for(booking);
-        let command = Command::Assign { booking, offer, driver, trip, card, after, rules };
+        let command = Command::Assign { booking, offer, driver, trip, card: *card, after, rules };
         self.store.propose(None, command).await
     }
 

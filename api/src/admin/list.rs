@@ -105,6 +105,9 @@ pub struct ListedDriver {
     /// The car's call sign, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call_sign: Option<String>,
+    /// When the driver's verification ends, in milliseconds since 1970. Absent without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kyc_until_ms: Option<u64>,
     /// The offer that waits for the driver's answer.
     #[serde(default, with = "text::maybe")]
     pub offer_id: Option<OfferId>,

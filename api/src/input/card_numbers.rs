@@ -11,7 +11,7 @@
 //! * It is no phone number. Those have at most 15 digits (ITU-T E.164). With 15 they begin with
 //!   `+`, and with 14 they are not in the groups 4-6-4 of Diners Club.
 
-use crate::input::characters::{is_dash, is_invisible};
+use crate::input::characters::{is_dash, is_ignorable};
 use proto::digits::to_ascii;
 use std::borrow::Cow;
 
@@ -71,7 +71,7 @@ fn offsets_to_mask(text: &str) -> Vec<usize> {
 fn groups(text: &str) -> Vec<DigitGroup> {
     let mut groups: Vec<DigitGroup> = Vec::new();
     let mut before = String::new();
-    for (at, c) in text.char_indices().filter(|(_, c)| !is_invisible(*c)) {
+    for (at, c) in text.char_indices().filter(|(_, c)| !is_ignorable(*c)) {
         match (to_ascii(c).to_digit(10), groups.last_mut()) {
             (None, _) if c.is_whitespace() && before.ends_with(char::is_whitespace) => {}
             (None, _) => before.push(c),

@@ -105,7 +105,7 @@ text_kinds! {
     Line(0..=256) => truncate_line -> String;
     /// A note for a driver. It becomes one line, and is cut after 280 characters.
     Note(0..=280) => truncate_line -> String;
-    /// A rider's reference for an invoice, of at most 40 characters.
+    /// A rider's reference for an invoice, or the number of a licence, of at most 40 characters.
     Reference(0..=40) => check_line -> String;
     /// The reference that proves a handover, of 1 to 200 characters.
     ProofReference(1..=200) => check_line -> String;

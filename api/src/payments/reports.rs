@@ -20,6 +20,12 @@ pub struct Seller {
     /// The number that riders and drivers call to reach the office.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phone: Option<String>,
+    /// The link to its terms. Show it before a rider saves a card.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub terms_url: Option<String>,
+    /// The link to its privacy notice, likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub privacy_url: Option<String>,
 }
 
 api_enum! {
@@ -60,6 +66,9 @@ pub struct DaybookRow {
     /// The booking.
     #[serde(with = "text")]
     pub booking_id: BookingId,
+    /// When it was made, in milliseconds since 1970.
+    #[serde(default)]
+    pub booked_at_ms: u64,
     /// Its last trip. Absent if it never had a driver.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub trip_id: Option<TripId>,
@@ -122,6 +131,18 @@ pub struct DaybookRow {
     /// The address of the destination, in the same way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination_address: Option<String>,
+    /// The member of staff who has taken the booking.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_by: Option<String>,
+    /// The car's plate at that time. It and both licences are absent after the driver's erasure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plate: Option<String>,
+    /// The number of the driver's licence now. No ride stores it, so that an erasure removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub driver_licence_number: Option<String>,
+    /// The number of the car's licence at that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vehicle_licence_number: Option<String>,
 }
 
 /// A page of the daybook.

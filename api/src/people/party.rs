@@ -1,6 +1,6 @@
 //! Riders and drivers.
 
-use crate::input::{CallSign, ExternalId, Line, Name, PhoneNumber, PinCode};
+use crate::input::{CallSign, ExternalId, Line, Name, PhoneNumber, PinCode, Reference};
 use crate::payments::{Balance, Card};
 use crate::place::LatLng;
 use crate::schema::api_enum;
@@ -112,6 +112,10 @@ pub struct DriverChanges {
     /// `X-Driver-ID`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub city_id: Option<u16>,
+    /// The number of the driver's taxi licence. Only gateways and operators may change it.
+    #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Reference>)]
+    pub licence_number: Option<Option<Reference>>,
 }
 
 /// The verification of a driver.
@@ -203,6 +207,9 @@ pub struct NewVehicle {
     pub color: Option<Line>,
     /// The short name by which dispatchers know the car, such as `42`. Maps show it.
     pub call_sign: Option<CallSign>,
+    /// The number of the car's taxi licence. Only gateways and operators may set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub licence_number: Option<Reference>,
 }
 
 impl NewVehicle {
@@ -218,6 +225,7 @@ impl NewVehicle {
             model: None,
             color: None,
             call_sign: None,
+            licence_number: None,
         }
     }
 }
@@ -247,6 +255,9 @@ pub struct Vehicle {
     /// The short name by which dispatchers know the car; `null` if it has none.
     #[serde(default)]
     pub call_sign: Option<String>,
+    /// The number of the car's taxi licence. Only a driver's own record has it, and no trip.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub licence_number: Option<String>,
 }
 
 /// The registration of a driver.
@@ -273,6 +284,9 @@ pub struct NewDriver {
     /// The language of messages to the driver, such as `pt-BR`.
     #[schema(pattern = "^[A-Za-z0-9-]{2,35}$")]
     pub locale: Option<String>,
+    /// The number of the driver's taxi licence. Only gateways and operators may set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub licence_number: Option<Reference>,
 }
 
 fn city_one() -> u16 {
@@ -290,6 +304,7 @@ impl NewDriver {
             kyc_verified: true,
             phone: None,
             locale: None,
+            licence_number: None,
         }
     }
 }
@@ -324,6 +339,9 @@ pub struct Driver {
     pub status: DriverStatus,
     /// The driver's vehicle.
     pub vehicle: Vehicle,
+    /// The number of the driver's taxi licence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub licence_number: Option<String>,
     /// True if the driver's identity was verified. It stays true after `kyc_until_ms`.
     pub kyc_verified: bool,
     /// When the verification ends. The driver then has to be verified again.
@@ -431,4 +449,51 @@ pub struct Erasure {
     /// Where data of the person remains that this cluster cannot erase, or not at once. Each is a
     /// sentence for the operator.
     pub remains: Vec<String>,
+}
+
+/// A note of staff about a rider or driver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewStaffNote {
+    /// What has happened.
+    pub text: crate::input::Note,
+    /// The ride that it is about.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub booking_id: Option<BookingId>,
+}
+
+/// The notes of staff about a rider or driver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct StaffNotes {
+    /// At most 100, the newest first.
+    pub notes: Vec<StaffNote>,
+}
+
+/// A note of staff.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct StaffNote {
+    /// When it was written, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// The subject of the writer's token.
+    pub author: String,
+    /// What has happened.
+    pub text: String,
+    /// The ride that it is about.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub booking_id: Option<BookingId>,
+}
+
+impl NewDriver {
+    /// Returns true if it names the licence of the driver or of their car.
+    pub const fn has_licence_number(&self) -> bool {
+        self.licence_number.is_some() || self.vehicle.licence_number.is_some()
+    }
+}
+
+impl DriverChanges {
+    /// Returns true if it changes the licence of the driver, or names that of their car.
+    pub fn has_licence_number(&self) -> bool {
+        let of_car = self.vehicle.as_ref().and_then(|it| it.licence_number.as_ref());
+        self.licence_number.is_some() || of_car.is_some()
+    }
 }

@@ -228,6 +228,7 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
             trip: first.and_then(|job| job.trip()),
             plate: driver.vehicle.plate.clone(),
             call_sign: driver.vehicle.call_sign.clone(),
+            verified_until: driver.kyc.as_ref().map(|kyc| kyc.until),
             name: driver.name,
         })))
     }

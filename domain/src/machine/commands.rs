@@ -11,6 +11,7 @@ use crate::people::{profile, rating};
 use crate::rides::booking::{self, reassign, transfer};
 use crate::rides::{driver, rider, street};
 use proto::record::command::{CarLocation, Command, Entity, Outcome};
+use proto::record::people::notes::Note;
 use proto::record::people::party::Party;
 use proto::record::{Key, Queue};
 use proto::{Code, WallMs};
@@ -342,6 +343,9 @@ impl Machine {
                 Ok(self.set_copy_cursor(slot, region, cursor))
             }
             Command::AskRider { trip, sign } => self.ask_rider(trip, sign, effects),
+            Command::AddNote { party, author, text, booking } => {
+                self.add_note(party, Note { at, author, text, booking })
+            }
             Command::NotePickup { trip, observation } => {
                 self.note_pickup(at, trip, observation, effects)
             }

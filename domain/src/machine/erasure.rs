@@ -85,6 +85,7 @@ impl Machine {
         }
         self.secrets.remove(&party);
         self.contacts.remove(&party);
+        self.notes.remove(&party);
         self.logins.remove(&Person::Party(party));
         self.responses.forget(party);
         effects.emit(Key::of_party(party), [EventKind::Erased]);

@@ -62,6 +62,7 @@ use proto::record::logins::{Logins, Person};
 use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use proto::record::notifications::Contacts;
 use proto::record::payments::{Accounts, PaymentState, RefundState};
+use proto::record::people::notes::Notes;
 use proto::record::people::party::{Party, Tombstone};
 use proto::record::pricing::surge::SurgeTable;
 use proto::record::regions::{CopyCursors, PersonCopy, Stamps};
@@ -93,6 +94,7 @@ pub struct Machine {
     accounts: Tracked<Slot, Accounts>,
     /// The parties that can be reached by mail or push, or have named people for an emergency.
     contacts: Table<Contacts>,
+    notes: Table<Notes>,
     /// The people who were ever invited.
     logins: Table<Logins>,
     /// The cursors of sinks, under the first slot of the partition.
@@ -241,6 +243,7 @@ impl Machine {
             refunds,
             accounts,
             contacts,
+            notes,
             logins,
             cursors,
             trails,
@@ -265,6 +268,7 @@ impl Machine {
         let mut new = ChangeSet::default();
         riders.drain_into(&mut new);
         contacts.drain_into(&mut new);
+        notes.drain_into(&mut new);
         logins.drain_into(&mut new);
         secrets.drain_into(&mut new);
         stamps.drain_into(&mut new);

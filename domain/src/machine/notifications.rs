@@ -2,7 +2,6 @@
 
 use super::Machine;
 use crate::notifications::contact;
-use proto::Code;
 use proto::record::command::{Entity, Outcome};
 use proto::record::notifications::{Contacts, ContactsChange};
 use proto::record::people::party::Party;
@@ -10,12 +9,7 @@ use proto::record::people::party::Party;
 impl Machine {
     /// Changes how a party is reached. A party without any contact needs no record.
     pub(super) fn change_contacts(&mut self, party: Party, change: ContactsChange) -> Outcome {
-        if !self.exists(party) {
-            return Err(match party {
-                Party::Rider(_) => Code::RiderNotFound,
-                Party::Driver(_) => Code::DriverNotFound,
-            });
-        }
+        self.check_exists(party)?;
         let mut contacts = self.contacts.remove(&party).unwrap_or_default();
         contact::change(&mut contacts, change);
         if contacts != Contacts::default() {

@@ -5,12 +5,30 @@ use crate::people::strikes::{self, Penalty};
 use crate::rides::{driver, history};
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::{Entity, Outcome};
+use proto::record::people::notes::{NOTES_MAX, Note, Notes};
 use proto::record::people::party::Party;
 use proto::record::rides::trip::Ended;
 use proto::record::{Key, TripState};
 use proto::{Code, DriverId, OfferId, WallMs};
 
 impl Machine {
+    pub(super) fn check_exists(&self, party: Party) -> Result<(), Code> {
+        match party {
+            _ if self.exists(party) => Ok(()),
+            Party::Rider(_) => Err(Code::RiderNotFound),
+            Party::Driver(_) => Err(Code::DriverNotFound),
+        }
+    }
+
+    pub(super) fn add_note(&mut self, party: Party, note: Note) -> Outcome {
+        self.check_exists(party)?;
+        let Notes(mut notes) = self.notes.remove(&party).unwrap_or_default();
+        notes.push(note);
+        notes.drain(..notes.len().saturating_sub(NOTES_MAX));
+        self.notes.insert(party, Notes(notes));
+        Ok(Entity::Nothing)
+    }
+
     /// Frees a driver from an offer. If there was a trip, it goes to the driver's history.
     pub(super) fn release(
         &mut self,

@@ -131,7 +131,11 @@ impl Machine {
         self.update_booking(at, trip.booking, effects, |booking, events| {
             booking::sync_with_trip(booking, &trip, events);
             booking::copy_route(booking, &trip);
+            let taken_by = booking.desk.take().and_then(|desk| desk.taken_by);
             booking.desk = copy.desk;
+            if taken_by.is_some() {
+                booking.desk.get_or_insert_default().taken_by = taken_by;
+            }
             // Revoking a booking's tracking links raises their generation. Keep the higher one, so
             // that a link that either region has revoked stays revoked.
             booking.link_generation = booking.link_generation.max(copy.link_generation);

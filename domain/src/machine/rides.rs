@@ -7,7 +7,7 @@ use crate::pricing::collect::Action;
 use crate::pricing::fare;
 use crate::rides::booking::promise;
 use crate::rides::booking::{self, desk, schedule, transfer};
-use crate::rides::trip::{self, Stamp, pickup};
+use crate::rides::trip::{self, Stamp, pickup, waiting};
 use crate::rides::{history, rider, street};
 use crate::seeded_bugs::SeededBug;
 use proto::machine::Level;
@@ -357,7 +357,11 @@ impl Machine {
             self.note_unbilled_ride(at, id);
             return Err(Code::TripCancelled);
         }
+        let proven_ms = waiting::at_guessed_pin_ms(trip, initiator, at);
         trip::step(trip, &step, initiator, Stamp { at, region }, &mut events)?;
+        if let Some(proven_ms) = proven_ms.filter(|_| effects.level >= Level::THIRD) {
+            waiting::limit_to_proven(trip, proven_ms);
+        }
         if let Some(transition) = trip.transitions.last_mut().filter(|_| !events.is_empty()) {
             transition.staff = staff;
         }

@@ -11,6 +11,7 @@ use proto::machine::{Applied, Class, Level, StateMachine, StoredValues};
 use proto::record::command::{Proposal, StoredResponse};
 use proto::record::logins::Logins;
 use proto::record::notifications::Contacts;
+use proto::record::people::notes::Notes;
 use proto::record::people::party::Party;
 use proto::record::regions::Stamps;
 use proto::record::{Key, Rider};
@@ -42,7 +43,7 @@ impl Machine {
         let contacts = self.contacts.ids().map(Key::Contacts);
         let cursors = self.cursors.keys().map(|slot| Key::Cursors(*slot));
         let others = queues.chain(surge_tables).chain(payments).chain(refunds).chain(accounts);
-        let others = others.chain(contacts);
+        let others = others.chain(contacts).chain(self.notes.ids().map(Key::Notes));
         let others = others.chain(cursors);
         let others = others.chain(self.logins.ids().map(Key::Logins));
         let others = others.chain(self.secrets.ids().map(Key::Secret));
@@ -152,6 +153,7 @@ impl StateMachine for Machine {
             Key::Refunds(id) => self.refunds.get(&id).map(codec::encode),
             Key::Accounts(slot) => self.accounts.get(&slot).map(codec::encode),
             Key::Contacts(party) => self.contacts.encoded(&party),
+            Key::Notes(party) => self.notes.encoded(&party),
             Key::Logins(person) => self.logins.encoded(&person),
             Key::Cursors(slot) => self.cursors.get(&slot).map(codec::encode),
             Key::RiderResponse(id, key) => self.responses.encoded(Party::Rider(id), key),
@@ -196,6 +198,7 @@ impl StateMachine for Machine {
             Key::Refunds(id) => self.refunds.insert(id, codec::decode(value)?),
             Key::Accounts(slot) => self.accounts.insert(slot, codec::decode(value)?),
             Key::Contacts(party) => _ = self.contacts.insert(party, codec::decode(value)?),
+            Key::Notes(party) => _ = self.notes.insert(party, codec::decode(value)?),
             Key::Logins(person) => _ = self.logins.insert(person, codec::decode(value)?),
             Key::Cursors(slot) => self.cursors.insert(slot, codec::decode(value)?),
             Key::TripTrail(trip, at) => self.trails.insert((trip, at), codec::decode(value)?),
@@ -253,6 +256,7 @@ impl StateMachine for Machine {
                 Key::Stamps(_) => _ = codec::decode::<Stamps>(value)?,
                 Key::Logins(_) => _ = codec::decode::<Logins>(value)?,
                 Key::Contacts(_) => _ = codec::decode::<Contacts>(value)?,
+                Key::Notes(_) => _ = codec::decode::<Notes>(value)?,
                 Key::Change(position, person) => changes.push((position, person)),
                 _ => self.restore(bytes, value)?,
             }
@@ -269,6 +273,7 @@ impl StateMachine for Machine {
         self.stamps.evict_stored(&values);
         self.logins.evict_stored(&values);
         self.contacts.evict_stored(&values);
+        self.notes.evict_stored(&values);
     }
 
     fn scan(&self, after: Option<&[u8]>, max: usize) -> Vec<(Vec<u8>, Vec<u8>)> {

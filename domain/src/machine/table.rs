@@ -11,6 +11,7 @@ use proto::cipher::Secret;
 use proto::machine::StoredValues;
 use proto::record::logins::{Logins, Person};
 use proto::record::notifications::Contacts;
+use proto::record::people::notes::Notes;
 use proto::record::people::party::Party;
 use proto::record::regions::Stamps;
 use proto::record::{Key, Rider};
@@ -44,7 +45,7 @@ macro_rules! records {
     )*};
 }
 
-records!(Rider: RiderId, Secret: Party, Stamps: Person, Logins: Person, Contacts: Party);
+records!(Rider: RiderId, Secret: Party, Stamps: Person, Logins: Person, Contacts: Party, Notes: Party);
 
 /// The records of one kind. It behaves like a [`Tracked`](super::tracked::Tracked) map, whenever
 /// the ledger writes back.

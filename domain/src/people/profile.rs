@@ -84,10 +84,15 @@ pub fn change_driver(
     now: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
-    let DriverChanges { name, phone, locale, vehicle, city, calling_code: _ } = changes;
-    // Dispatchers choose a car by its call sign, so a driver must not take a colleague's.
+    let DriverChanges { name, phone, locale, vehicle, city, calling_code: _, licence } = changes;
+    // Dispatchers choose a car by its call sign, so a driver must not take a colleague's. The
+    // licence of their car is the office's to record, and ends with another plate.
     let vehicle = vehicle.map(|new| match by {
-        Initiator::Driver => Vehicle { call_sign: driver.vehicle.call_sign.clone(), ..new },
+        Initiator::Driver => Vehicle {
+            call_sign: driver.vehicle.call_sign.clone(),
+            licence: driver.vehicle.licence.clone().filter(|_| new.plate == driver.vehicle.plate),
+            ..new
+        },
         Initiator::Rider | Initiator::System => new,
     });
     let vehicle = vehicle.filter(|vehicle| *vehicle != driver.vehicle);
@@ -98,6 +103,7 @@ pub fn change_driver(
     let Driver { profile, .. } = driver;
     profile.phone = phone.unwrap_or(profile.phone.take());
     profile.locale = locale.unwrap_or(profile.locale.take());
+    profile.licence = licence.unwrap_or(profile.licence.take());
     let mut is_as_verified = name.as_ref().is_none_or(|name| *name == driver.name);
     driver.name = name.unwrap_or_else(|| std::mem::take(&mut driver.name));
     let matters = vehicle.is_some() || city.is_some();

@@ -99,6 +99,12 @@ pub struct Seller {
     /// The number of the office, which the pages for phones dial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phone: Option<String>,
+    /// The link to its terms, which riders see before they save a card. Needs feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub terms_url: Option<String>,
+    /// The link to its privacy notice, likewise. Needs feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub privacy_url: Option<String>,
 }
 
 impl Seller {
@@ -114,6 +120,13 @@ impl Seller {
             ));
         }
         let is_line = |text: &String| text.len() <= SELLER_MAX && !text.contains(char::is_control);
+        let is_link =
+            |url: &String| is_line(url) && url.starts_with("https://") && !url.contains(' ');
+        if !self.terms_url.iter().chain(&self.privacy_url).all(is_link) {
+            return Err(format!(
+                "seller.terms_url and seller.privacy_url must begin with https://, and have at most {SELLER_MAX} bytes"
+            ));
+        }
         let are_lines = [&self.name, &self.address, &self.tax_number].into_iter().all(is_line);
         if are_lines && !self.name.trim().is_empty() {
             Ok(self)

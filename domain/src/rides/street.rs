@@ -57,6 +57,7 @@ pub fn check_command(command: &Command) -> Result<(), Code> {
             | Command::SetCard { .. }
             | Command::FundWallet { .. }
             | Command::ChangeContacts { .. }
+            | Command::AddNote { .. }
             | Command::ChangeLogins { .. }
             | Command::Erase { .. }
     );

@@ -123,7 +123,9 @@ impl<'a> TextContext<'a> {
 
     /// Returns a sentence about the place of the car, for staff; empty if that is unknown.
     fn car_place(&self) -> String {
-        let sentence = |car: Sighting| format!(" The car was last at {}.", car.in_words());
+        let has_several = self.caller().is_some_and(|it| it.plate.contains(CAR_SEPARATOR));
+        let which = if has_several { "first car" } else { "car" };
+        let sentence = |car: Sighting| format!(" The {which} was last at {}.", car.in_words());
         self.car_sighting().map(sentence).unwrap_or_default()
     }
 

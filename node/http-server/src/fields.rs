@@ -32,6 +32,8 @@ pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Ref
             => OPERATOR, "set daily_allowance_minor";
         RiderChanges(it) if it.tier.is_some() => OPERATOR, "set tier";
         NewDriver(it) if it.kyc_verified => GATEWAY, "set kyc_verified";
+        NewDriver(it) if it.has_licence_number() => GATEWAY, "set licence_number";
+        DriverChanges(it) if it.has_licence_number() => GATEWAY, "change licence_number";
         DriverChanges(it) if it.city_id.is_some() => GATEWAY, "change city_id; ask an operator";
         NewInvitation(it) if it.reveal => OPERATOR, "read the link of an invitation";
         NewBooking(it) if it.by_staff || it.agreed_minor.is_some() => desk, terms;

@@ -69,6 +69,7 @@ pub(crate) fn listed_drivers(
         vehicle_type: row.kind,
         plate: row.plate,
         call_sign: row.call_sign,
+        kyc_until_ms: row.verified_until.map(|until| until.0),
         offer_id: row.offer,
         booking_id: row.booking,
         trip_id: row.trip,

@@ -141,11 +141,10 @@ impl CurrentDocuments {
         }
     }
 
-    /// Refuses a field that nodes of release 0.1.0 cannot read, while the cluster may have such
-    /// nodes.
-    fn require_second_level(&self, field: &str) -> Result<(), Refusal> {
+    /// Refuses a field that older nodes cannot read, while the cluster may have such nodes.
+    fn require_level(&self, needed: Level, field: &str) -> Result<(), Refusal> {
         let level = *self.level.lock();
-        level.require(Level::SECOND).map_err(|refusal| Refusal {
+        level.require(needed).map_err(|refusal| Refusal {
             detail: format!("{field}: {}", refusal.detail),
             ..refusal
         })
@@ -525,7 +524,7 @@ fn check_lists(rules: Option<&Value>) -> Result<(), String> {
 fn check_rounding(current: &CurrentDocuments, body: &Value) -> Result<(), Refusal> {
     let rules = body["rules"].as_array().into_iter().flatten().map(|rule| &rule["set"]);
     if rules.chain([&body["base"]]).any(|values| !values["tariff"]["round_to_minor"].is_null()) {
-        current.require_second_level("tariff.round_to_minor")?;
+        current.require_level(Level::SECOND, "tariff.round_to_minor")?;
     }
     Ok(())
 }
@@ -586,6 +585,9 @@ fn check_city(current: &CurrentDocuments, id: &str, mut body: Value) -> Result<V
         .map_err(bad_request)?;
     check_classes_of_rules(current, &body)?;
     check_rounding(current, &body)?;
+    if ["terms_url", "privacy_url"].iter().any(|link| body["seller"].get(link).is_some()) {
+        current.require_level(Level::THIRD, "seller.terms_url and seller.privacy_url")?;
+    }
     // A new country must not turn the price of a kilometre into the price of a mile.
     let before = current.cities.load();
     let unit = |cities: &Cities| {
@@ -600,7 +602,7 @@ fn check_city(current: &CurrentDocuments, id: &str, mut body: Value) -> Result<V
         fields.insert("distance_unit".to_owned(), json!(unit(&before)));
     }
     if body.get("distance_unit").is_some() {
-        current.require_second_level("distance_unit, or a country with another unit")?;
+        current.require_level(Level::SECOND, "distance_unit, or a country with another unit")?;
     }
     Ok(body)
 }

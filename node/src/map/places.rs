@@ -4,7 +4,7 @@
 use crate::App;
 use crate::http::openapi;
 use api::input::Check;
-use api::{FoundPlace, FoundPlaces, NewPlaceSearch, PlaceKind};
+use api::{FoundPlace, FoundPlaces, NewPlaceSearch, PlaceCategory, PlaceKind};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use http_server::access;
@@ -15,7 +15,8 @@ use proto::code::{Code, Refusal};
 use proto::quota::Holder;
 use proto::{Point, Scope};
 use roads::{
-    AddressOrder, Found, FoundKind, Gazetteer, Roads, SearchOptions, metres, unmatched_words,
+    AddressOrder, Category, Found, FoundKind, Gazetteer, Roads, SearchOptions, metres,
+    unmatched_words,
 };
 use tokio::task::spawn_blocking;
 
@@ -34,6 +35,9 @@ access!(search: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, meter
 /// that remain `unmatched`. The places of the document `places` come first, then those with more
 /// whole words, then those nearer to `near`. Only places where a ride from `near` may end are
 /// returned, or those in any city if `near` is in none.
+///
+/// A postcode finds its area, and with a number its house. Coordinates such as `41.1496, -8.611`
+/// find that point, also within a link.
 ///
 /// Without a text, the result is the name of `near`, or empty if it has none. The method is `POST`
 /// because the text is personal, and proxies log addresses.
@@ -54,10 +58,20 @@ pub(crate) async fn search(
     let near = near.point().map_err(|_| Problem::coordinate_out_of_range("near"))?;
     let text = text.check("text")?.filter(|text| !text.is_empty());
     let scope = call.scope();
-    let foreign = search_geocoder(&app, call.holder(), scope, text.as_deref(), near).await;
+    let pasted = text.as_deref().and_then(parse_position);
+    let foreign = match pasted {
+        Some(_) => Vec::new(),
+        None => search_geocoder(&app, call.holder(), scope, text.as_deref(), near).await,
+    };
     let most = if text.is_some() { RESULTS_MAX } else { 1 };
     // The first search makes the index, which takes a second for a metropolis.
     let found = spawn_blocking(move || {
+        if let Some(at) = pasted {
+            let name = format!("{:.5}, {:.5}", at.lat(), at.lng());
+            let detail = address_of(&app, scope, at).unwrap_or_default();
+            let place = with_address(view(Found::new(FoundKind::Place, name, detail, at)));
+            return Vec::from_iter(service_area_filter(&app, scope, near)(at).then_some(place));
+        }
         let roads = app.roads.as_deref().filter(|_| foreign.is_empty());
         let own = search_locally(&app, scope, roads, text.as_deref(), near).into_iter().map(view);
         let (doubtful, sure): (Vec<_>, Vec<_>) =
@@ -71,6 +85,26 @@ pub(crate) async fn search(
     });
     let stopped = |_| Refusal::new(Code::Retry, "the search has stopped, try again");
     Ok(Json(FoundPlaces { places: found.await.map_err(stopped)? }).into_response())
+}
+
+/// Reads a latitude and a longitude in decimal degrees, alone or in a link such as
+/// `geo:41.15,-8.61`. The pair after `@` or `#map=` in a link is only the middle of its map, so it
+/// is not read. Nor is `41.15 N, 8.61 W`, whose numbers lack their signs.
+fn parse_position(text: &str) -> Option<Point> {
+    let is_link = text.starts_with("geo:") || text.starts_with("http");
+    if !is_link && text.contains(char::is_alphabetic)
+        || text.contains('@')
+        || text.contains("#map=")
+    {
+        return None;
+    }
+    let text = text.replace("%2C", ",").replace("%20", " ").replace('\u{2212}', "-");
+    let parts = text.split(|c: char| !c.is_ascii_digit() && !".-".contains(c));
+    let decimals = parts.filter(|part| part.trim_matches('.').contains('.'));
+    match decimals.map(str::parse).collect::<Result<Vec<f64>, _>>().ok()?[..] {
+        [lat, lng] => Point::from_degrees(lat, lng).ok(),
+        _ => None,
+    }
 }
 
 /// Returns the test whether a place is of use to a user at `near`.
@@ -111,7 +145,7 @@ async fn search_geocoder(
     // Photon leaves out words that do not fit, and does not say so.
     let checked = |(place, facts): (FoundPlace, Vec<String>)| {
         let unmatched = unmatched_words(text.unwrap_or_default(), &facts);
-        FoundPlace { approximate: !unmatched.is_empty(), unmatched, ..place }
+        FoundPlace { approximate: place.approximate || !unmatched.is_empty(), unmatched, ..place }
     };
     places.into_iter().map(checked).collect()
 }
@@ -152,18 +186,61 @@ fn address_order(app: &App, scope: Scope, near: Point) -> AddressOrder {
     }
 }
 
-fn view(Found { kind, name, detail, at, approximate, unmatched }: Found) -> FoundPlace {
+fn view(Found { kind, category, name, detail, at, approximate, unmatched }: Found) -> FoundPlace {
     let kind = match kind {
         FoundKind::Firm => PlaceKind::Firm,
         FoundKind::Place | FoundKind::Business => PlaceKind::Place,
         FoundKind::Address => PlaceKind::Address,
         FoundKind::Street => PlaceKind::Street,
     };
-    FoundPlace { kind, name, detail, address: String::new(), at: at.into(), approximate, unmatched }
+    let category = category.map(|category| match category {
+        Category::Airport => PlaceCategory::Airport,
+        Category::RailwayStation => PlaceCategory::RailwayStation,
+        Category::BusStation => PlaceCategory::BusStation,
+        Category::BusStop => PlaceCategory::BusStop,
+        Category::FerryTerminal => PlaceCategory::FerryTerminal,
+        Category::Hospital => PlaceCategory::Hospital,
+        Category::Hotel => PlaceCategory::Hotel,
+        Category::Park => PlaceCategory::Park,
+        Category::Locality => PlaceCategory::Locality,
+        Category::Postcode => PlaceCategory::Postcode,
+    });
+    FoundPlace {
+        kind,
+        category,
+        name,
+        detail,
+        address: String::new(),
+        at: at.into(),
+        approximate,
+        unmatched,
+    }
 }
 
 fn with_address(place: FoundPlace) -> FoundPlace {
     let FoundPlace { name, detail, .. } = &place;
     let address = if detail.is_empty() { name.clone() } else { format!("{name}, {detail}") };
     FoundPlace { address, ..place }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pasted_position_is_read_only_if_it_is_certain() {
+        for text in [
+            "40.75000, -73.98000",
+            "40.75 \u{2212}73.98",
+            "geo:40.75,-73.98;u=35",
+            "https://maps.google.com/?q=40.75%2C-73.98",
+        ] {
+            assert_eq!(parse_position(text), Point::from_degrees(40.75, -73.98).ok(), "{text}");
+        }
+        for text in
+            ["At: 40.75 N, 73.98 W", "12, 14", "91.5, 8.1", "https://m.example/@1.5,2.5,14z"]
+        {
+            assert_eq!(parse_position(text), None, "{text}");
+        }
+    }
 }

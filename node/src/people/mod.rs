@@ -1,7 +1,8 @@
-//! Riders and drivers: registration, details, verification, bans, ratings and erasure.
+//! Riders and drivers: registration, details, verification, bans, ratings, notes and erasure.
 
 pub(crate) mod eligibility;
 pub(crate) mod erasure;
+mod notes;
 pub(crate) mod parties;
 pub(crate) mod ratings;
 pub(crate) mod validate;
@@ -35,5 +36,9 @@ pub(crate) fn routes() -> Routes {
         parties::go_online,
         parties::go_offline,
         ratings::rate,
+        notes::rider_notes,
+        notes::add_rider_note,
+        notes::driver_notes,
+        notes::add_driver_note,
     ]
 }

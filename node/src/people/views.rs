@@ -76,8 +76,18 @@ pub(crate) fn names(capabilities: Capabilities) -> Vec<String> {
 }
 
 pub(crate) fn vehicle(vehicle: Vehicle) -> api::Vehicle {
-    let Vehicle { kind, seats, boxes, capabilities, plate, make, model, color, call_sign } =
-        vehicle;
+    let Vehicle {
+        kind,
+        seats,
+        boxes,
+        capabilities,
+        plate,
+        make,
+        model,
+        color,
+        call_sign,
+        licence: _,
+    } = vehicle;
     api::Vehicle {
         kind,
         seats,
@@ -88,6 +98,7 @@ pub(crate) fn vehicle(vehicle: Vehicle) -> api::Vehicle {
         model,
         color,
         call_sign,
+        licence_number: None,
     }
 }
 
@@ -113,7 +124,11 @@ pub(crate) fn driver(reader: Reader, driver: Driver) -> Result<api::Driver, Refu
         name: driver.name,
         city_id: driver.city.0,
         status,
-        vehicle: vehicle(driver.vehicle),
+        licence_number: driver.profile.licence,
+        vehicle: api::Vehicle {
+            licence_number: driver.vehicle.licence.clone(),
+            ..vehicle(driver.vehicle)
+        },
         kyc_verified: verified,
         kyc_until_ms: driver.kyc.map(|kyc| kyc.until.0),
         locale: driver.profile.locale,

@@ -25,6 +25,7 @@ use proto::code::{Code, Refusal};
 use proto::record::positions::cell::{Candidate, StatusFilter};
 use proto::record::pricing::fare::{ONE_BP, Quote};
 use proto::record::rides::booking::Requirements;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{CityId, Rider, VehicleType};
 use proto::rpc::GetRider;
 use proto::slot::frozen_hash;
@@ -272,6 +273,9 @@ pub(crate) struct CarsQuery {
     pub(crate) lat: f64,
     #[param(minimum = -180, maximum = 180)]
     pub(crate) lng: f64,
+    /// True for only the cars that take parcels.
+    #[serde(default)]
+    pub(crate) parcels: bool,
 }
 
 access!(cars: RIDER | DRIVER | GATEWAY, Filtered, any_device);
@@ -296,16 +300,22 @@ pub(crate) async fn cars(
     let city = city.ok_or_else(|| Problem::from(Refusal::from(Code::NotServed)))?;
     // This moves an idle app to the region that has the cars, and its rides for later.
     app.documents.current().check_serves_city(city)?;
-    Ok(Json(Cars { cars: cars_near(&app, city, center).await }).into_response())
+    Ok(Json(Cars { cars: cars_near(&app, city, center, here.parcels).await }).into_response())
 }
 
 /// Returns free cars around a point as riders may see them, nearest first.
-pub(crate) async fn cars_near(app: &App, city: CityId, center: Point) -> Vec<Car> {
+pub(crate) async fn cars_near(
+    app: &App,
+    city: CityId,
+    center: Point,
+    for_parcels: bool,
+) -> Vec<Car> {
+    let sharing = if for_parcels { SharingMode::Goods } else { SharingMode::Private };
     let minute = app.clock.wall().0 / 60_000;
     let kinds = app.documents.current().classes(city).into_iter().map(|class| class.name);
-    let search = kinds
-        .clone()
-        .map(|kind| free_car_cells(app, Requirements { city, ..Requirements::seat(kind) }, center));
+    let search = kinds.clone().map(|kind| {
+        free_car_cells(app, Requirements { city, sharing, ..Requirements::seat(kind) }, center)
+    });
     let found = join_all(search).await;
     let mut cars: Vec<(u32, Car)> = Vec::new();
     for (vehicle_type, found) in kinds.zip(found) {

@@ -4,6 +4,7 @@
 use super::dates::DateRange;
 use super::scan::{Scan, bad_cursor, format_position, parse_position};
 use super::views;
+use super::views::PersonLabel;
 use crate::App;
 use crate::city_views::zone_name;
 use crate::http::openapi;
@@ -212,13 +213,17 @@ async fn read(
     Ok(pages)
 }
 
-async fn name(app: &App, context: Context, party: Party) -> Result<Option<String>, Refusal> {
+async fn label(app: &App, context: Context, party: Party) -> Result<Option<PersonLabel>, Refusal> {
     let found = match party {
-        Party::Rider(rider) => {
-            app.router.send(GetRider { rider }, context).await.result.map(|it| it.name)
-        }
+        Party::Rider(rider) => app
+            .router
+            .send(GetRider { rider }, context)
+            .await
+            .result
+            .map(|it| PersonLabel { name: it.name, licence: None }),
         Party::Driver(driver) => {
-            app.router.send(GetDriver { driver }, context).await.result.map(|it| it.name)
+            let found = app.router.send(GetDriver { driver }, context).await.result;
+            found.map(|it| PersonLabel { name: it.name, licence: it.profile.licence })
         }
     };
     match found {
@@ -234,10 +239,10 @@ async fn names(
     app: &App,
     context: Context,
     parties: BTreeSet<Party>,
-) -> Result<BTreeMap<Party, String>, Problem> {
+) -> Result<BTreeMap<Party, PersonLabel>, Problem> {
     let mut names = BTreeMap::new();
     for some in Vec::from_iter(parties).chunks(CONCURRENCY) {
-        let found = try_join_all(some.iter().map(|party| name(app, context, *party)));
+        let found = try_join_all(some.iter().map(|party| label(app, context, *party)));
         let found = some.iter().zip(found.await.map_err(incomplete_report)?);
         names.extend(found.filter_map(|(party, name)| Some((*party, name?))));
     }
@@ -416,7 +421,7 @@ pub(crate) async fn totals(
         GroupKey::Person(party) => views::total(
             call.reader(),
             party.to_string(),
-            names.get(party).cloned(),
+            names.get(party).map(|it| it.name.clone()),
             *currency,
             sums,
         ),

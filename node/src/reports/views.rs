@@ -45,18 +45,33 @@ fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-/// Converts a row. `driver` is the name of its driver.
+/// What a report says of a person. It is read from their record, so an erasure removes it.
+#[derive(Clone)]
+pub(super) struct PersonLabel {
+    pub(super) name: String,
+    pub(super) licence: Option<String>,
+}
+
+/// Converts a row.
 pub(super) fn row(
     reader: Reader,
     line: Line,
-    driver: Option<String>,
+    driver: Option<PersonLabel>,
 ) -> Result<api::DaybookRow, Refusal> {
     reader.require_office(DataKind::Accounts)?;
     let Line { at, row: Row { ride, kind, amounts, wait_s, distance_m, review }, details, payment } =
         line;
     let Amounts { total_minor, tax_minor, platform_minor, driver_minor, tip_minor } = amounts;
     let details = details.as_deref();
+    let (driver, driver_licence) = driver.map(|it| (it.name, it.licence)).unzip();
+    let licensing = details.and_then(|it| it.licensing.as_ref());
+    let car = licensing.filter(|_| driver.is_some());
     Ok(api::DaybookRow {
+        booked_at_ms: ride.booking.created_at().0,
+        taken_by: licensing.and_then(|it| it.taken_by.clone()),
+        plate: car.and_then(|it| non_empty(&it.plate)),
+        driver_licence_number: driver_licence.flatten(),
+        vehicle_licence_number: car.and_then(|it| it.vehicle_licence.clone()),
         at_ms: at.0,
         outcome: outcome(kind),
         booking_id: ride.booking,

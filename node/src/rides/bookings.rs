@@ -23,7 +23,9 @@ use http_server::problem::Problem;
 use http_server::reader::DataKind;
 use http_server::response::Reply;
 use proto::code::Refusal;
+use proto::machine::Level;
 use proto::record::command::Idempotency;
+use proto::record::rides::booking::BookingOrigin;
 use proto::record::rides::booking::{BookingDraft, PreassignedDriver};
 use proto::record::{self, Key};
 use proto::rpc::{CancelBooking, Context, CreateBooking, GetBooking, GetDriver, OfferTo};
@@ -141,6 +143,12 @@ async fn book(
     let idempotency = call.idempotency(&sent);
     let held = sent.value.quote.take().and_then(|text| app.quotes.open(&text));
     let mut request = validate::new_booking(sent.value, rider, &call, || app.rng.pin())?;
+    let is_call = request.details.origin == BookingOrigin::Desk;
+    if let Some(staff) = call.staff().filter(|_| is_call)
+        && app.cluster_info.require_level(Level::THIRD).is_ok()
+    {
+        request.details.desk.get_or_insert_default().taken_by = Some(staff);
+    }
 
     app.documents.ready()?;
     request.tier = quotes::tier(&app, &call, Some(rider)).await?;

@@ -290,7 +290,7 @@ fn ride_type(PricedOption { option, quote, outlook }: &PricedOption) -> RideType
 }
 
 async fn cars(app: &App, city: Option<CityId>, here: Point) -> Result<Vec<api::Car>, Refusal> {
-    Ok(cars_near(app, city.ok_or(Code::NotServed)?, here).await)
+    Ok(cars_near(app, city.ok_or(Code::NotServed)?, here, false).await)
 }
 
 #[cfg(test)]

@@ -98,5 +98,8 @@ pub(super) async fn find_driver(
     let record = app.router.send(GetDriver { driver }, context).await.result.map_err(unread)?;
     let Some(filter) = why_unfit(&record, requirements) else { return Ok(driver) };
     let lacks = filter.as_str().to_lowercase().replace('_', " ");
-    refuse(&format!("this car does not fit the ride ({lacks}); choose another car or class"))
+    refuse(&format!(
+        "this car does not fit the ride ({lacks}); choose another car or class{}",
+        filter.hint()
+    ))
 }

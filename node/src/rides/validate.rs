@@ -187,6 +187,7 @@ pub(crate) fn new_booking(
         note: non_empty(new.note.check("note")?),
         reference: non_empty(new.reference.check("reference")?),
         lead_ms: new.lead_ms,
+        taken_by: None,
         price_author: new
             .agreed_minor
             .and(call.staff())

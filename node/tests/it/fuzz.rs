@@ -289,6 +289,9 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
         add("POST", format!("/v1/trips/{trip}/{step}"), &d, nothing.clone());
     }
     add("POST", format!("/v1/trips/{trip}/another-car"), &r, nothing.clone());
+    for person in [format!("riders/{rider}"), format!("drivers/{driver}")] {
+        add("POST", format!("/v1/{person}/notes"), &nobody, json!({ "text": "late" }));
+    }
     add("POST", format!("/v1/trips/{trip}/rating"), &r, json!({ "stars": 5 }));
     add("POST", format!("/v1/trips/{trip}/safety-check"), &r, json!({ "safe": true }));
     let key = format!("{trip}@1.1");

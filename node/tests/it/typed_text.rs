@@ -18,7 +18,7 @@ const NOT_TYPED_BY_PEOPLE: [&str; 4] = [
     // Names of things that exist.
     "tenant person events.topic Extra.name NewRevocation.role NewRevocation.subject targetingKey",
     // Ids.
-    "driver_id rider_id rider_ids trip_id offer_id",
+    "driver_id rider_id rider_ids booking_id trip_id offer_id",
 ];
 
 /// Collects the fields, at any depth, that are a `String` and not on the list above.

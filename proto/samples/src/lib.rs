@@ -82,6 +82,7 @@ pub fn vehicle() -> Vehicle {
         color: String::new(),
         boxes: 0,
         call_sign: None,
+        licence: None,
     }
 }
 

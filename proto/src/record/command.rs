@@ -664,6 +664,13 @@ commands! {
         trip: TripId,
         observation: PickupObservation,
     } => Key::Trip(*trip);
+    /// Adds a [note](super::people::notes::Note) of staff about a person. Needs feature level 3.
+    AddNote {
+        party: Party,
+        author: String,
+        text: String,
+        booking: Option<BookingId>,
+    } => Key::of_party(*party);
 }
 
 impl Command {

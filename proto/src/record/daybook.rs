@@ -100,6 +100,19 @@ pub struct Details {
     pub pickup_address: String,
     /// May be empty. `None` for a ride without a destination.
     pub destination_address: Option<String>,
+    /// Needs feature level 3.
+    pub licensing: Option<Licensing>,
+}
+
+/// What a licensing authority wants to know of a job, as it was at that time. Needs feature level
+/// 3.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Licensing {
+    /// The member of staff who has taken the booking.
+    pub taken_by: Option<String>,
+    /// Empty without a trip, or if the car had none on record.
+    pub plate: String,
+    pub vehicle_licence: Option<String>,
 }
 
 /// A row as a report has it.

@@ -74,6 +74,8 @@ pub enum Key {
     CopyCursors(Slot),
     /// A payment and its deadline. Like `Due`, it appears only among the open work.
     PaymentDue(WallMs, PaymentId),
+    /// What staff have noted about a rider or driver. Needs feature level 3.
+    Notes(Party),
 }
 
 impl Key {
@@ -115,7 +117,10 @@ impl Key {
             Self::SurgeTable(city, _) => city.slot(),
             Self::Payment(id) | Self::Refunds(id) | Self::PaymentDue(_, id) => id.slot(),
             Self::Accounts(slot) | Self::Cursors(slot) => slot,
-            Self::Contacts(party) | Self::Secret(party) | Self::Tombstone(party) => party.slot(),
+            Self::Contacts(party)
+            | Self::Notes(party)
+            | Self::Secret(party)
+            | Self::Tombstone(party) => party.slot(),
         }
     }
     /// Returns the time in a key whose record can move to the archive database. `None` for the
@@ -139,6 +144,7 @@ impl Key {
             | Self::Queue(_)
             | Self::Accounts(_)
             | Self::Contacts(_)
+            | Self::Notes(_)
             | Self::Cursors(_)
             | Self::Due(..)
             | Self::Secret(_)
@@ -231,6 +237,7 @@ impl Key {
                 [position.to_be_bytes().into(), Self::of_person(person).to_bytes()].concat(),
             ),
             Self::CopyCursors(slot) => (COPY_CURSORS, slot.0.to_be_bytes().into()),
+            Self::Notes(party) => (NOTES, party_bytes(party)),
             Self::Secret(party) => (SECRET, party_bytes(party)),
             Self::Tombstone(party) => (TOMBSTONE, party_bytes(party)),
             Self::Logins(Person::Party(party)) => (LOGINS, party_bytes(party)),
@@ -294,6 +301,7 @@ impl Key {
             DEFERRED_PERSON_COPY => Self::DeferredPersonCopy(person(id)?),
             CHANGE => Self::Change(narrow(id)?, person(id)?),
             COPY_CURSORS => Self::CopyCursors(Slot(short(id)?)),
+            NOTES => Self::Notes(party(id)?),
             SECRET => Self::Secret(party(id)?),
             TOMBSTONE => Self::Tombstone(party(id)?),
             LOGINS => Self::Logins(Person::Party(party(id)?)),
@@ -371,6 +379,7 @@ const CHANGE: u8 = 45;
 const DEFERRED_PERSON_COPY: u8 = 46;
 const COPY_CURSORS: u8 = 47;
 const TRAVEL_TIMES: u8 = 50;
+const NOTES: u8 = 51;
 
 fn party_bytes(party: Party) -> Vec<u8> {
     Key::of_party(party).to_bytes()
@@ -439,6 +448,7 @@ impl fmt::Debug for Key {
             Self::Refunds(id) => write!(f, "{id}/refunds"),
             Self::Accounts(slot) => write!(f, "books.{}", slot.0),
             Self::Contacts(party) => write!(f, "{party}/contacts"),
+            Self::Notes(party) => write!(f, "{party}/notes"),
             Self::Stamps(person) => write!(f, "{person}/stamps"),
             Self::DeferredPersonCopy(person) => write!(f, "{person}/waiting"),
             Self::Change(position, person) => write!(f, "change.{position}/{person}"),
@@ -482,6 +492,7 @@ mod tests {
                 Key::Accounts(Slot(7)),
                 Key::Contacts(Party::Rider(RiderId::from_raw(small))),
                 Key::Contacts(Party::Driver(DriverId::from_raw(small))),
+                Key::Notes(Party::Rider(RiderId::from_raw(small))),
                 Key::Stamps(Person::Party(Party::Rider(RiderId::from_raw(small)))),
                 Key::DeferredPersonCopy(Person::Party(Party::Driver(DriverId::from_raw(small)))),
                 Key::Change(key, Person::Staff(small)),

@@ -22,6 +22,8 @@ pub enum Part {
         pin: Option<Pin>,
         locale: Option<String>,
         quiet_ride: bool,
+        /// See [`Profile::licence`](super::Profile::licence). Needs feature level 3.
+        licence: Option<String>,
     },
     /// What only staff set for a rider. It is a part of its own, so that the rider's own changes
     /// cannot undo it.

@@ -33,6 +33,7 @@ use crate::record::matching::explain::Explanation;
 use crate::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use crate::record::notifications::RecipientDetails;
 use crate::record::payments::{Accounts, DayTotal, PastAdjustment, Refunds};
+use crate::record::people::notes::Notes;
 use crate::record::people::party::Party;
 use crate::record::people::search::{FoundPeople, SearchText};
 use crate::record::phone_backup::{BackupKey, BackupOrders, PhoneState, RideCopy};
@@ -238,7 +239,7 @@ Actors(ActorRequest) {
         /// The driver who accepted.
         driver: DriverId,
         /// The driver's details, for the rider.
-        card: DriverCard,
+        card: Box<DriverCard>,
         /// If the driver is still on another trip, the trip that must end before this one begins.
         after: Option<TripId>,
     } -> Trip, |request| Route::Slot(request.booking.slot());
@@ -739,6 +740,10 @@ Actors(ActorRequest) {
         /// For each ping, how long ago the sender last heard from its phone, in milliseconds.
         silent_ms: Vec<u64>,
     } -> (), |request| Route::Node(request.node);
+    /// Reads the notes of staff about a person. Needs feature level 3.
+    GetNotes {
+        party: Party,
+    } -> Notes, |request| Route::Slot(request.party.slot());
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

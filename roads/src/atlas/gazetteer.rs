@@ -9,6 +9,7 @@ pub(crate) mod abbreviations;
 mod corners;
 mod entries;
 pub(crate) mod localities;
+mod postcodes;
 mod query;
 mod spellings;
 mod words;
@@ -19,6 +20,7 @@ use crate::feature::{Feature, Geometry, Kind};
 use crate::geometry::{metres, number, whole};
 use entries::Entry;
 use localities::Localities;
+use postcodes::{Postcodes, is_house_number};
 use proto::Point;
 use query::{Match, Query};
 use std::cmp::Reverse;
@@ -32,6 +34,8 @@ const SAME_STREET_RADIUS_M: f64 = 1_000.0;
 const SAME_PLACE_RADIUS_M: f64 = 150.0;
 /// A house can be this far from another part of its street, in metres.
 const HOUSE_RADIUS_M: f64 = 3_000.0;
+/// A street that reaches farther than this from its pin is approximate, in metres.
+const EXACT_RADIUS_M: f64 = 500.0;
 /// Maximum number of ways to place the spaces of a text that are tried.
 const TOKENIZATIONS_MAX: usize = 6;
 /// Maximum number of candidates of a reading, times its words: 1,500 for a text of four words.
@@ -52,6 +56,39 @@ pub enum FoundKind {
     Address,
     /// A street, or the corner of two.
     Street,
+}
+
+/// What a named place is. It tells a station from the town or the bus stop of the same name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Category {
+    Airport,
+    RailwayStation,
+    BusStation,
+    BusStop,
+    FerryTerminal,
+    Hospital,
+    Hotel,
+    Park,
+    /// A town, a village or a district.
+    Locality,
+    Postcode,
+}
+
+impl Category {
+    /// The first alias of a named place is the value of the tag that has classified it.
+    fn of(Feature { kind, aliases, .. }: &Feature) -> Option<Self> {
+        Some(match (*kind, aliases.split(';').next()) {
+            (Kind::Airport | Kind::Terminal, _) => Self::Airport,
+            (Kind::Station, Some("bus_station")) => Self::BusStation,
+            (Kind::Station, Some("ferry_terminal")) => Self::FerryTerminal,
+            (Kind::Station, _) => Self::RailwayStation,
+            (Kind::Business, Some("bus_stop")) => Self::BusStop,
+            (Kind::Hospital, _) => Self::Hospital,
+            (Kind::Hotel, _) => Self::Hotel,
+            (Kind::Garden, _) => Self::Park,
+            (kind, _) => return kind.is_locality().then_some(Self::Locality),
+        })
+    }
 }
 
 /// Where a country writes the house number.
@@ -97,12 +134,14 @@ impl std::fmt::Debug for SearchOptions<'_> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
     pub kind: FoundKind,
+    pub category: Option<Category>,
     /// Such as "Hotel Aurora" or "Quay Street 4".
     pub name: String,
     /// The street and number of a named place, and the district or town. May be empty.
     pub detail: String,
     pub at: Point,
-    /// True if words are unmatched, or if the map lacks the typed house number. Then `name` has the
+    /// True if `at` is a guess: for a long street, a district or a postcode, if words are
+    /// unmatched, or if the map lacks the typed house number. In the last case, `name` has the
     /// number, and `at` is the house with the nearest number, or else the middle of the street.
     pub approximate: bool,
     /// The words that do not fit, as they were typed. A person must confirm such a result.
@@ -112,7 +151,7 @@ pub struct Found {
 impl Found {
     /// Returns an exact result.
     pub const fn new(kind: FoundKind, name: String, detail: String, at: Point) -> Self {
-        Self { kind, name, detail, at, approximate: false, unmatched: Vec::new() }
+        Self { kind, category: None, name, detail, at, approximate: false, unmatched: Vec::new() }
     }
 
     /// Returns the result for a house or a named place, at its entrance.
@@ -128,7 +167,10 @@ impl Found {
             ));
         }
         let kind = if *kind == Kind::Business { FoundKind::Business } else { FoundKind::Place };
-        Some(Self::new(kind, name.clone(), order.line(street, number), at))
+        let found = Self::new(kind, name.clone(), order.line(street, number), at);
+        let category = Category::of(feature);
+        // Maps have only the centre of a locality, and hardly any is as small as a pickup.
+        Some(Self { category, approximate: category == Some(Category::Locality), ..found })
     }
 }
 
@@ -139,6 +181,7 @@ pub struct Gazetteer {
     /// The words of all names in ascending order, each with the numbers of its entries.
     words: Vec<(String, Vec<u32>)>,
     localities: Localities,
+    postcodes: Postcodes,
 }
 
 /// A house or a street, and what else a caller may say about it.
@@ -163,7 +206,8 @@ impl Gazetteer {
 
     pub(crate) fn of_map(features: &[Feature]) -> Self {
         let localities = Localities::from_features(features);
-        Self::of(entries::of_map(features, &localities), localities)
+        let (entries, postcodes) = entries::of_map(features, &localities);
+        Self { postcodes, ..Self::of(entries, localities) }
     }
 
     fn of(entries: Vec<Entry>, localities: Localities) -> Self {
@@ -173,7 +217,12 @@ impl Gazetteer {
                 holders.entry(word.clone()).or_default().push(number(at));
             }
         }
-        Self { entries, words: holders.into_iter().collect(), localities }
+        Self {
+            entries,
+            words: holders.into_iter().collect(),
+            localities,
+            postcodes: Postcodes::default(),
+        }
     }
 
     /// Returns all named places and streets of the index.
@@ -206,15 +255,28 @@ impl Gazetteer {
         })
     }
 
+    /// Returns each postcode with one of its places and that place's house number, which may be
+    /// empty, to measure the search with.
+    pub(crate) fn postcode_samples(&self) -> impl Iterator<Item = (&str, Point, &str)> {
+        self.postcodes.0.values().flat_map(|postcode| {
+            postcode.members.iter().map(|(at, house)| {
+                let number = house.map_or("", |(street, house)| {
+                    &self.entries[street as usize].houses[house as usize].number
+                });
+                (postcode.name.as_str(), *at, number)
+            })
+        })
+    }
+
     /// Adds the district or town to a result.
     pub(crate) fn with_locality(&self, found: Found) -> Found {
         let area = self.localities.area_at(found.at, "");
-        Found { detail: self.localities.append_area(&found.detail, area), ..found }
+        Found { detail: self.localities.append_area(&found.name, &found.detail, area), ..found }
     }
 
     /// Returns the best places of these indexes. The firm's places come first, then those with more
     /// whole words, then landmarks and streets, then the nearer ones. Two streets give their
-    /// corner.
+    /// corner. A postcode gives its area, or with a number its house.
     ///
     /// If nothing fits all words, each may have one typo, and words may remain unmatched. A part of
     /// a building, such as `Apt 4`, is not searched for, and is appended to the name of each
@@ -223,8 +285,7 @@ impl Gazetteer {
         let (text, unit) = abbreviations::split_unit(text);
         let mut typed = words(&text);
         let unread = typed.split_off(typed.len().min(WORDS_MAX));
-        let readings = Self::readings(indexes, typed);
-        let mut results = best_results(&Self::matches(indexes, &readings, options), options);
+        let mut results = Self::search_words(indexes, typed, options);
         if unread.is_empty() {
             Self::add_corners(indexes, &text, options, &mut results);
         }
@@ -233,6 +294,63 @@ impl Gazetteer {
             found.approximate |= !unread.is_empty();
             found.unmatched.extend_from_slice(&unread);
             found.unmatched = as_typed(&text, &found.unmatched);
+        }
+        results
+    }
+
+    /// Takes a postcode out of the words, because its parts would pass for a house number and the
+    /// beginning of a street.
+    fn search_words(
+        indexes: &[&Self],
+        typed: Vec<String>,
+        options: SearchOptions<'_>,
+    ) -> Vec<Found> {
+        let by_name = |typed, options| {
+            best_results(&Self::matches(indexes, &Self::readings(indexes, typed), options), options)
+        };
+        let found = indexes.iter().find_map(|index| Some((*index, index.postcodes.find(&typed)?)));
+        let Some((index, (run, postcode))) = found else { return by_name(typed, options) };
+        let (before, mut after) = (&typed[..run.start], &typed[run.end..]);
+        // The map may have only the first part of what was typed, as `NP20` of `NP20 4AB`.
+        let mut unmatched = Vec::new();
+        if after.first().is_some_and(|next| is_number(next)) && index.postcodes.may_go_on(postcode)
+        {
+            let tail;
+            (tail, after) = after.split_at(
+                after.iter().take(2).take_while(|it| it.len() <= 2 || is_number(it)).count(),
+            );
+            unmatched = tail.to_vec();
+        }
+        let rest = [before, after].concat();
+        let area = index.localities.area_at(postcode.centre(), "");
+        let is_own_town = |word: &String| {
+            area.local
+                .iter()
+                .chain(&area.town)
+                .any(|it| index.localities.all[*it].named.contains(word))
+        };
+        let number: Vec<String> = rest.iter().filter(|word| !is_own_town(word)).cloned().collect();
+        if is_house_number(&number) {
+            let mut results =
+                entries::results_for_postcode(postcode, &index.entries, &number, options);
+            results.retain(|found| (options.serves)(found.at));
+            results.truncate(options.most);
+            let complete = |found: Found| {
+                let found =
+                    if found.kind == FoundKind::Place { index.with_locality(found) } else { found };
+                let approximate = found.approximate || !unmatched.is_empty();
+                Found { approximate, unmatched: unmatched.clone(), ..found }
+            };
+            return results.into_iter().map(complete).collect();
+        }
+        // A single number may also be that of a house, so each street decides what it is.
+        if run.len() == 1 {
+            return by_name(typed, options);
+        }
+        let mut results = by_name(rest, SearchOptions { near: postcode.centre(), ..options });
+        for found in results.iter_mut().filter(|found| !postcode.may_contain(found.at)) {
+            found.unmatched.push(postcode.name.clone());
+            found.approximate = true;
         }
         results
     }
@@ -424,7 +542,11 @@ fn best_results(matches: &[Match<'_>], options: SearchOptions<'_>) -> Vec<Found>
         let found = chosen.to_result(order);
         cost_max.get_or_insert(one.rank.cost + u32::from(!found.unmatched.is_empty()));
         if !results.iter().any(|(it, earlier)| {
-            is_same_place(chosen, it) && words(&earlier.name) == words(&found.name)
+            // A station is often at the centre of the district whose name it has.
+            let is_area = |it: &Found| it.category == Some(Category::Locality);
+            is_same_place(chosen, it)
+                && is_area(earlier) == is_area(&found)
+                && words(&earlier.name) == words(&found.name)
         }) {
             results.push((chosen, found));
         }

@@ -10,7 +10,7 @@ use crate::feature::{Feature, Geometry, Kind, POINTS_MAX};
 use crate::geometry::{bounding_box, metres};
 use crate::input::SourceError;
 use crate::network::Network;
-use crate::source::features::{features, merge_aliases, set_street};
+use crate::source::features::{features, merge_aliases, postal, set_street};
 use crate::source::{self, Element, Format, MemberKind};
 use indicatif::ProgressBar;
 use proto::Point;
@@ -35,11 +35,12 @@ struct StreetRelation {
     members: Vec<(MemberKind, i64)>,
 }
 
-/// Returns the features of a file.
+/// Returns the features of a file, with those of the `houses` that it lacks.
 pub(super) fn read(
     path: &Path,
     format: Format,
     network: &Network,
+    houses: Vec<Feature>,
     bar: &ProgressBar,
 ) -> Result<Vec<Feature>, SourceError> {
     let found = |features: Vec<Feature>| Some(features).filter(|features| !features.is_empty());
@@ -133,6 +134,7 @@ pub(super) fn read(
     entrances::locate(&mut all, &doors, network);
     all.retain(|it| it.kind != Kind::Terminal || !it.name.is_empty());
     all.retain(|it| it.kind != Kind::Address || !it.street.is_empty());
+    all.extend(houses);
     Ok(join_segments(without_namesakes(all)))
 }
 
@@ -214,15 +216,17 @@ fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
             continue;
         }
         if *kind == Kind::Address {
-            let same = addresses.entry((street.clone(), name.clone())).or_default();
+            let same = addresses.entry((street.to_lowercase(), name.to_lowercase())).or_default();
             if let Some(&first) =
                 same.iter().find(|it| metres(all[**it].line[0], line[0]) < SAME_HOUSE_RADIUS_M)
             {
-                let Feature { town, postal, .. } = &mut all[first];
-                for (known, new) in [(town, feature.town), (postal, feature.postal)] {
-                    if known.is_empty() {
-                        *known = new;
-                    }
+                let known = &mut all[first];
+                let (old, new) = (known.postal_parts(), feature.postal_parts());
+                let [postcode, suburb] = [(old.0, new.0), (old.1, new.1)]
+                    .map(|(old, new)| if old.is_empty() { new } else { old });
+                known.postal = postal(postcode, suburb);
+                if known.town.is_empty() {
+                    known.town = feature.town;
                 }
                 continue;
             }

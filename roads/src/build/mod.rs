@@ -2,6 +2,7 @@
 //! and makes edges of them. Restrictions remove turns. Edges that cannot be reached from everywhere
 //! are dropped. The remaining states are ordered for the hierarchy.
 
+mod addresses;
 pub(crate) mod component;
 mod entrances;
 mod features;
@@ -61,7 +62,7 @@ pub enum BuildError {
 /// Input of a build.
 #[derive(Debug, Clone, Default)]
 pub struct BuildInput {
-    /// One OpenStreetMap file, or two tables in any order.
+    /// One OpenStreetMap file and an optional table of addresses, or two tables, in any order.
     pub sources: Vec<PathBuf>,
     /// Whether cars drive on the left.
     pub left_hand: bool,
@@ -75,28 +76,41 @@ pub(crate) fn network(
     bar: &ProgressBar,
 ) -> Result<(Network, Report), BuildError> {
     let mut read = Read::default();
-    let name = plan.sources.first().and_then(|path| path.file_name()).unwrap_or_default();
-    let source = name.to_string_lossy().into_owned();
-    let mut formats = Vec::new();
+    let (mut formats, mut paths, mut address_table) = (Vec::new(), Vec::new(), None);
     for path in &plan.sources {
-        formats.push(Format::detect(path)?);
+        let format = Format::detect(path)?;
+        if format == Format::Addresses && address_table.is_none() {
+            address_table = Some(path);
+        } else {
+            formats.push(format);
+            paths.push(path);
+        }
     }
+    let name = paths.first().and_then(|path| path.file_name()).unwrap_or_default();
+    let source = name.to_string_lossy().into_owned();
     let bytes = |path: &PathBuf| path.metadata().map_or(0, |found| found.len());
-    let total: u64 = plan.sources.iter().map(bytes).sum();
+    let total: u64 = paths.iter().copied().map(bytes).sum();
     bar.set_message("reading");
-    let (network, mut report) = match (&formats[..], &plan.sources[..]) {
+    let (network, mut report) = match (&formats[..], &paths[..]) {
         ([format @ (Format::Pbf | Format::Xml)], [path]) => {
-            bar.set_length(total * (2 + features::FILE_PASSES)); // the survey reads it twice
+            let passes = 2 + features::FILE_PASSES; // the survey reads it twice
+            bar.set_length(total * passes + address_table.map_or(0, bytes));
             let vehicle = if plan.taxi_lanes { Vehicle::Taxi } else { Vehicle::Car };
             let survey = SourceStreets::read(path, *format, vehicle, bar, &mut read)?;
             bar.set_message("cutting streets");
             let (network, report) = from_survey(&survey, plan.left_hand, read)?;
             drop(survey);
             bar.set_message("reading water, parks and places");
-            (Network { features: features::read(path, *format, &network, bar)?, ..network }, report)
+            let read = address_table.map(|table| addresses::read(table, &network, bar));
+            let (houses, addresses) = read.transpose()?.unzip();
+            let features =
+                features::read(path, *format, &network, houses.unwrap_or_default(), bar)?;
+            (Network { features, ..network }, Report { addresses, ..report })
         }
         ([Format::Nodes, Format::Edges], [nodes, edges])
-        | ([Format::Edges, Format::Nodes], [edges, nodes]) => {
+        | ([Format::Edges, Format::Nodes], [edges, nodes])
+            if address_table.is_none() =>
+        {
             bar.set_length(total);
             from_map(&Map::read(nodes, edges, bar)?)?
         }

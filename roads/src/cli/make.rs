@@ -8,9 +8,11 @@ use std::path::PathBuf;
 /// Flags of `hansom roads build`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// One OpenStreetMap file (.osm.pbf, .osm or .osm.gz); or two tables (.csv or .csv.gz), in any
-    /// order: nodes (columns node,lat,lon; node counts from 0) and directed edges (columns
-    /// from,to,length_km,travel_time_s). The content of a file decides its format, not its name.
+    /// One OpenStreetMap file (.osm.pbf, .osm or .osm.gz), and optionally a table of further
+    /// addresses (columns LON,LAT,NUMBER,STREET,CITY,POSTCODE, as from OpenAddresses); or two
+    /// tables (.csv or .csv.gz), in any order: nodes (columns node,lat,lon; node counts from 0) and
+    /// directed edges (columns from,to,length_km,travel_time_s). The content of a file decides its
+    /// format, not its name.
     #[arg(required = true, num_args = 1..=2, value_name = "SOURCE")]
     sources: Vec<PathBuf>,
     /// File to write the streets to.
@@ -36,7 +38,9 @@ pub(super) fn run(args: Args, clock: &dyn Clock) -> Result<(), Failure> {
     bar.finish_and_clear();
     report.took_ms = clock.mono().since(began);
     report.peak_kb = peak_kb();
-    print_result(json, &report, || report.table().to_string())
+    let errors = report.addresses.iter().flat_map(|it| &it.errors);
+    let skipped: String = errors.map(|error| format!("\nskipped {error}")).collect();
+    print_result(json, &report, || format!("{}{skipped}", report.table()))
 }
 
 /// Returns the peak memory of this process in kB; `None` if the system does not report it.

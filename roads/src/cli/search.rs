@@ -3,7 +3,7 @@
 use super::{Failure, RoadFileArgs, percentile, print_result};
 use crate::atlas::gazetteer::abbreviations::{abbreviate, compass_words};
 use crate::atlas::gazetteer::{
-    AddressOrder, Found, FoundKind, Gazetteer, KnownAddress, SearchOptions,
+    AddressOrder, Category, Found, FoundKind, Gazetteer, KnownAddress, SearchOptions,
 };
 use crate::geometry::metres;
 use crate::report::two_column_table;
@@ -79,6 +79,16 @@ impl TemplateResults {
     }
 }
 
+/// The results for postcodes of the map.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct PostcodeResults {
+    pub(crate) tried: usize,
+    /// How many had their house or their area as the first result.
+    pub(crate) found: usize,
+    /// How many had another place as the first result, without `unmatched` words.
+    pub(crate) wrong: usize,
+}
+
 /// How good and how fast the search is.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct SearchQuality {
@@ -95,6 +105,8 @@ pub(crate) struct SearchQuality {
     pub(crate) forms: Vec<TemplateResults>,
     /// How often a street had the first result in its other half, without a word of warning.
     pub(crate) opposite_half: usize,
+    /// Postcodes alone, and with a house number.
+    pub(crate) postcodes: [PostcodeResults; 2],
     /// How many samples are matched with a way where no car can stop.
     pub(crate) without_stop: usize,
     /// How many would be, if they were cars.
@@ -123,6 +135,11 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
     let mut rows = rows.map(|(name, figure)| (name.to_owned(), figure)).to_vec();
     for TemplateResults { form, tried, first } in &quality.forms {
         rows.push((format!("first as {form}"), format!("{first} of {tried}")));
+    }
+    for (form, results) in ["POSTCODE", "NUMBER POSTCODE"].iter().zip(&quality.postcodes) {
+        let PostcodeResults { tried, found, wrong } = results;
+        rows.push((format!("first as {form}"), format!("{found} of {tried}")));
+        rows.push(("  another place without a question".to_owned(), wrong.to_string()));
     }
     rows.push(("first in the opposite half".to_owned(), quality.opposite_half.to_string()));
     print_result(args.json, &quality, || two_column_table(&rows).to_string())
@@ -197,7 +214,7 @@ pub(crate) fn measure(
             let is_right = |it: &Found| {
                 is_named(it)
                     && metres(it.at, wanted.at) <= within_m
-                    && it.approximate == form.contains(char::is_lowercase)
+                    && it.approximate == (wanted.approximate || form.contains(char::is_lowercase))
             };
             *tried += 1;
             *first += usize::from(search(&text).first().is_some_and(is_right));
@@ -206,6 +223,23 @@ pub(crate) fn measure(
     let streets: Vec<_> = known.iter().filter(|it| it.number.is_empty()).collect();
     for street in streets.sample(&mut rng, samples) {
         measure_street(street, &mut search, &mut rng, &mut quality);
+    }
+    let addresses: Vec<_> = index.postcode_samples().collect();
+    for (has_number, results) in [false, true].into_iter().zip(&mut quality.postcodes) {
+        let fitting: Vec<_> =
+            addresses.iter().filter(|it| !has_number || !it.2.is_empty()).collect();
+        for (postcode, at, number) in fitting.sample(&mut rng, samples) {
+            let text =
+                if has_number { format!("{number} {postcode}") } else { (*postcode).to_owned() };
+            let first = search(&text).into_iter().next().filter(|it| it.unmatched.is_empty());
+            let is_right = |it: &Found| {
+                it.at == *at
+                    || it.category == Some(Category::Postcode) && it.name.ends_with(postcode)
+            };
+            results.tried += 1;
+            results.found += usize::from(first.as_ref().is_some_and(is_right));
+            results.wrong += usize::from(first.is_some_and(|it| !is_right(&it)));
+        }
     }
     if times.is_empty() {
         return quality;

@@ -97,7 +97,13 @@ fn other_place<'a>(tags: &Tags<'a>) -> Option<(Kind, &'a str)> {
     (!is_region).then(|| (Kind::OtherPlace, tags.get("highway").unwrap_or_default()))
 }
 
-fn text(text: &str) -> String {
+/// Returns the value of [`Feature::postal`].
+pub(crate) fn postal(postcode: &str, suburb: &str) -> String {
+    text(&if postcode.is_empty() { suburb.to_owned() } else { format!("{postcode}\n{suburb}") })
+}
+
+/// Cuts a text to the length that a feature keeps.
+pub(crate) fn text(text: &str) -> String {
     text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
 }
 
@@ -144,11 +150,12 @@ pub(crate) fn features(tags: &Tags<'_>) -> Vec<Feature> {
         return Vec::new();
     }
     let point = |kind, name| {
-        let postal = ["addr:postcode", "addr:suburb"].iter().filter_map(|key| tags.get(key));
+        let [postcode, suburb] =
+            ["addr:postcode", "addr:suburb"].map(|key| tags.get(key).unwrap_or_default());
         Feature {
             name: text(name),
             town: tags.get("addr:city").map(text).unwrap_or_default(),
-            postal: text(&postal.collect::<Vec<_>>().join(" ")),
+            postal: postal(postcode, suburb),
             ..Feature::nameless(kind, Vec::new())
         }
     };

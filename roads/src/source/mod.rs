@@ -24,6 +24,8 @@ pub(crate) enum Format {
     Nodes,
     /// A table of directed roads.
     Edges,
+    /// A table of houses, in the columns of OpenAddresses.
+    Addresses,
 }
 
 impl Format {
@@ -45,6 +47,7 @@ impl Format {
             }
             () if has(&NODE_COLUMNS) => Ok(Self::Nodes),
             () if has(&EDGE_COLUMNS) => Ok(Self::Edges),
+            () if has(&["LON", "LAT", "NUMBER", "STREET"]) => Ok(Self::Addresses),
             () => Err(SourceError::Combination { given: format!("{} is neither", path.display()) }),
         }
     }
@@ -105,7 +108,7 @@ pub(crate) fn read(
     match format {
         Format::Pbf => pbf::read(path, bar, each),
         Format::Xml => xml::read(path, bar, each),
-        Format::Nodes | Format::Edges => {
+        Format::Nodes | Format::Edges | Format::Addresses => {
             Err(SourceError::Combination { given: format!("{} is a table", path.display()) })
         }
     }

@@ -3,8 +3,10 @@
 
 use super::map::{at, outline, square};
 use super::{drawn, drawn_with, node, way};
+use crate::build::network;
 use crate::{
-    AddressOrder, Found, FoundKind, Gazetteer, Roads, SearchOptions, metres, unmatched_words,
+    AddressOrder, Addresses, BuildInput, Category, Found, FoundKind, Gazetteer, Roads,
+    SearchOptions, Settings, metres, unmatched_words,
 };
 
 /// Returns the XML of tags such as `highway=service, tunnel=yes`.
@@ -166,9 +168,9 @@ fn true_words_choose_the_place_and_others_are_reported() {
         ("sta tion road 10 nor bury", "Station Road 10, Norbury"),
         ("station road 10, 12345 ashford", "Station Road 10, Ashford"),
         ("station road 90 norbury", "Station Road 90, Eastend"),
-        ("station road, eastend", "Station Road, Eastend"),
+        ("station road, eastend", "Station Road, Eastend ~"),
         ("55 station road wick", "Station Road 55, Wick"),
-        ("Heol yr Orsaf", "Station Road, Ashford"),
+        ("Heol yr Orsaf", "Station Road, Ashford ~"),
         ("Depot Lane 10", "Station Road 10, Ashford"),
         ("14-20 old way", "Station Road 14-20, Ashford"),
         ("cafe beanpot norbury", "Beanpot, Quay 2, Eastend"),
@@ -242,13 +244,13 @@ fn abbreviations_halves_and_corners_are_read_as_people_write_them() {
         ("12 E 33rd St", "12 East 33rd Street,  ~"),
         ("St Anne Pkwy", "Saint Anne Parkway, "),
         ("Elm Court", "Elm Ct, "),
-        ("Tv. de S. João", "Travessa de São João, "),
+        ("Tv. de S. João", "Travessa de São João,  ~"),
         ("Elm Inn", "Elm Inn, 2 Elm Ct"),
         ("601 N Mill St Apt 4", "601 North Mill Street, Apt 4, "),
         ("601 N Mill St, apt. #4B", "601 North Mill Street, apt. #4B, "),
         ("Apt 4, 601 N Mill St", "601 North Mill Street, Apt 4, "),
         ("601 N Mill St, top floor, 21201", "601 North Mill Street,  ~top floor 21201"),
-        ("Anne and John Ln", "Anne and John Lane, "),
+        ("Anne and John Ln", "Anne and John Lane,  ~"),
         ("N Mill St #601", "601 North Mill Street, "),
         ("N Mill St & Elm Ct", "North Mill Street & Elm Ct, "),
         ("corner of mill and e 33rd", "South Mill Street & East 33rd Street, "),
@@ -344,5 +346,98 @@ fn finds_any_named_node_or_area_once_and_in_other_spellings() {
     ] {
         let found = Gazetteer::search(&[index], typed, options).remove(0);
         assert_eq!((&*found.name, &*found.unmatched.join(" ")), (name, unmatched), "{typed}");
+    }
+}
+
+/// Returns two streets with postcodes of several countries, a district, and a station named after
+/// it.
+fn postcodes() -> String {
+    let house = |number, street, postcode| {
+        format!("addr:housenumber={number}, addr:street={street}, addr:postcode={postcode}")
+    };
+    let points = [
+        (50.01, house("3", "Hillside Crescent", "NP10 9BL")),
+        (50.0101, house("5", "Hillside Crescent", "NP10 9BL")),
+        (50.03, house("9", "Blackbird Close", "NP10 8AA")),
+        (50.0301, house("11", "Blackbird Close", "4050-123")),
+        (50.0102, house("120", "Hillside Crescent", "21201")),
+        (50.0302, house("120", "Blackbird Close", "21201")),
+        (50.0303, house("13", "Blackbird Close", "NP10")),
+        (50.02, "place=suburb, name=Newport".to_owned()),
+        (50.021, "railway=station, name=Newport, addr:street=Queensway".to_owned()),
+    ];
+    let points = (100..).zip(points).map(|(id, (lat, text))| node(id, lat, 8.0001, &tags(&text)));
+    [
+        nodes(&[(50.0, 8.0), (50.028, 8.0), (50.032, 8.0)]),
+        points.collect(),
+        way(1, &[1, 2], &tags("name=Hillside Crescent")),
+        way(2, &[2, 3], &tags("name=Blackbird Close")),
+    ]
+    .concat()
+}
+
+#[test]
+fn a_postcode_finds_its_area_or_its_house_and_a_wide_place_is_a_guess() {
+    let roads = drawn(&postcodes());
+    let search = |text| search_in_order(&[roads.gazetteer()], text, AddressOrder::NumberFirst);
+    for (text, expected) in [
+        ("NP10 9BL", "Hillside Crescent, NP10 9BL, Newport ~"),
+        ("np109bl", "Hillside Crescent, NP10 9BL, Newport ~"),
+        ("3 NP10 9BL", "3 Hillside Crescent, Newport"),
+        ("NP10 9BL, 5", "5 Hillside Crescent, Newport"),
+        ("7 NP10 9BL", "7 Hillside Crescent, NP10 9BL, Newport ~"),
+        ("Hillside Crescent NP10 9BL", "Hillside Crescent, Newport ~"),
+        ("3 Hillside Crescent, NP10 9BL", "3 Hillside Crescent, Newport"),
+        ("9 Blackbird Close NP10 9BL", "9 Blackbird Close, Newport ~NP10 9BL"),
+        ("NP10 9BL Newport", "Hillside Crescent, NP10 9BL, Newport ~"),
+        ("120, 21201, Newport", "120, 21201, Newport ~"),
+        ("21201-120", "21201, Newport ~120"),
+        ("11 4050123", "11 Blackbird Close, Newport"),
+        ("120 21201", "120, 21201, Newport ~"),
+        ("120 Blackbird Close 21201", "120 Blackbird Close, Newport"),
+        ("Blackbird Close", "Blackbird Close, Newport"),
+        ("train station", "Newport, Queensway"),
+    ] {
+        assert_eq!(shown(&search(text)[0]), expected, "{text}");
+    }
+    assert_eq!(search("120 21201").len(), 3, "both houses follow");
+    assert!(
+        search("NP10 9BZ").iter().chain(&search("NP10 9BC")).all(|it| !it.unmatched.is_empty())
+    );
+    let twins: Vec<_> = search("newport").iter().map(|it| (it.category, it.approximate)).collect();
+    assert_eq!(twins, [(Some(Category::Locality), true), (Some(Category::RailwayStation), false)]);
+}
+
+#[test]
+fn an_address_from_a_table_is_found_and_a_bad_row_is_reported_with_its_line() {
+    let directory = tempfile::tempdir().unwrap();
+    let sources = ["houses.csv", "town.osm"].map(|name| directory.path().join(name)).to_vec();
+    let rows = b"LON,LAT,NUMBER,STREET,UNIT,CITY,DISTRICT,REGION,POSTCODE,ID,HASH
+8.0001,50.005,41,HILLSIDE CRESCENT,,,,,NP10 9ZZ,,a
+8.0001,north,43,HILLSIDE CRESCENT,,,,,,,b
+8.0001,50.006,,HILLSIDE CRESCENT,,,,,,,c
+8.0001,50.006,45
+8.0001,50.006,47,Stra\xdfe,,,,,,,d
+9.0,50.0,1,FAR ROAD,,,,,,,e
+8.0001,50.0103,3,HILLSIDE CRESCENT,,,,,,,f
+";
+    std::fs::write(&sources[0], rows).unwrap();
+    std::fs::write(&sources[1], format!("<osm version=\"0.6\">{}</osm>", postcodes())).unwrap();
+    let plan = BuildInput { sources, ..BuildInput::default() };
+    let (network, report) = network(&plan, &indicatif::ProgressBar::hidden()).unwrap();
+    let Addresses { on_map, outside, bad_rows, errors } = report.addresses.unwrap();
+    assert_eq!([on_map, outside, bad_rows], [2, 1, 4]);
+    for (line, error) in (3..).zip(errors) {
+        assert!(error.contains(&format!("line {line}")), "{error}");
+    }
+    let roads = Roads::new(network, &Settings::default());
+    for (text, lat) in
+        [("41 hillside cres", 50.005), ("41 NP10 9ZZ", 50.005), ("3 hillside", 50.01)]
+    {
+        let found = search(&[roads.gazetteer()], text);
+        assert_eq!(
+            (found.len(), found[0].kind, found[0].at),
+            (1, FoundKind::Address, at(lat, 8.0001))
+        );
     }
 }

@@ -151,9 +151,9 @@ fn names(indexes: &[&Gazetteer], text: &str) -> String {
 fn a_search_finds_the_beginnings_of_words_without_accents_in_any_order() {
     let roads = town();
     for (text, expected) in [
-        ("sao joao", "Rua de São João"),
-        ("JO sã", "Rua de São João"),
-        ("akero", "Åkerövägen"),
+        ("sao joao", "~Rua de São João"),
+        ("JO sã", "~Rua de São João"),
+        ("akero", "~Åkerövägen"),
         ("ao", ""),
         ("joao joao", "~Rua de São João"),
         ("sao joao 12", "Rua de São João 12"),
@@ -161,7 +161,7 @@ fn a_search_finds_the_beginnings_of_words_without_accents_in_any_order() {
         ("joao 14b", "Rua de São João 14 B"),
         ("joao 1", "Rua de São João 1; Rua de São João 12; Rua de São João 14 B"),
         ("joao 77a", "~Rua de São João 77 A"),
-        ("31 janeiro", "Rua 31 de Janeiro"),
+        ("31 janeiro", "~Rua 31 de Janeiro"),
         ("31 janeiro 3", "~Rua 31 de Janeiro 3"),
         ("sao joao 12, Porto", "~Rua de São João 12"),
         // Whole words come first, then whole names, then the nearest.
@@ -180,7 +180,7 @@ fn a_search_finds_the_beginnings_of_words_without_accents_in_any_order() {
 fn each_word_may_have_one_typo_if_nothing_else_fits() {
     let roads = town();
     for text in ["janiero", "janero", "jameiro", "janeiiro", "aneiro", "rau jnaei"] {
-        assert_eq!(names(&[roads.gazetteer()], text), "Rua 31 de Janeiro", "{text}");
+        assert_eq!(names(&[roads.gazetteer()], text), "~Rua 31 de Janeiro", "{text}");
     }
     assert_eq!(names(&[roads.gazetteer()], "jamiero"), "");
     assert_eq!(names(&[roads.gazetteer()], "auroral"), "Auroral");

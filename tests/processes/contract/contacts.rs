@@ -17,6 +17,11 @@ impl Contract {
                 request
             })
             .await;
+            let (note, other) = (json!({ "text": "late" }), json!({ "text": "early" }));
+            let notes = |method: &str, who: &str| format!("{method} /v1/{kind}/{who}/notes");
+            self.assert_refused(&notes("GET", nobody), code, |request| request).await;
+            self.assert_refused(&notes("POST", nobody), code, |request| request.json(&note)).await;
+            self.assert_key_reuse_refused(&notes("POST", known), note, other, |it| it).await;
             for (part, body, other) in [
                 ("contact", json!({ "mail": "c@example.com" }), json!({ "mail": null })),
                 ("devices/phone", json!({ "kind": "fcm", "token": "1" }), json!({ "token": "2" })),

@@ -82,6 +82,13 @@ fn link_generation(booking: &Booking, new: Option<&Passenger>) -> u32 {
     }
 }
 
+/// Removes the call taker from a booking that leaves this cluster, because the other region may run
+/// 0.2.0, which cannot read it.
+pub fn forget_call_taker(booking: &mut Booking) {
+    let desk = booking.desk.take().map(|desk| DeskDetails { taken_by: None, ..*desk });
+    booking.desk = desk.filter(|desk| *desk != DeskDetails::default()).map(Box::new);
+}
+
 /// Gives an edited booking what staff cannot enter: the tracking links, the code of a delivery, and
 /// the rider's tip, unless that is above the limit for the new fare.
 pub fn inherit(next: &mut Booking, old: &Booking) {
@@ -92,6 +99,9 @@ pub fn inherit(next: &mut Booking, old: &Booking) {
         && next.quote.agreed_minor == old.quote.agreed_minor
     {
         new.price_author.clone_from(&before.price_author);
+    }
+    if let Some(taker) = old.desk.as_ref().and_then(|desk| desk.taken_by.clone()) {
+        next.desk.get_or_insert_default().taken_by = Some(taker);
     }
     if let (Some(new), Some(old)) = (&mut next.delivery, &old.delivery)
         && matches!((new.proof, old.proof), (ProofRule::Code(_), ProofRule::Code(_)))

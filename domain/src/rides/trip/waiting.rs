@@ -10,7 +10,8 @@
 //!
 //! A step that fails these checks is refused. So it costs the rider nothing, and an honest driver
 //! with a bad signal can try again. Staff need not wait. If the pin of the place is only a guess,
-//! nobody knows where the car should be, so only the time is checked.
+//! nobody knows where the car should be, so the driver may give up anywhere. But they earn only for
+//! the time in which the car was at that pin.
 //!
 //! The same time and the same checks decide what the rider of a private ride pays for the wait.
 
@@ -77,6 +78,25 @@ pub(super) fn charged_ms(trip: &Trip, initiator: StepInitiator, at: WallMs) -> O
     let waited_ms = u32::try_from(waited_ms(trip, place, since, initiator, at)).unwrap_or(u32::MAX);
     let charged_ms = waited_ms.saturating_sub(trip.quote.tariff.wait_free_ms);
     Some(charged_ms.min(CHARGED_MAX_MS)).filter(|ms| *ms > 0)
+}
+
+/// Returns for how long the car has been at a guessed pickup without a break, in milliseconds.
+/// `None` if the pin is exact, or if the step is believed without a position.
+pub fn at_guessed_pin_ms(trip: &Trip, initiator: StepInitiator, at: WallMs) -> Option<u64> {
+    let (pickup, since) = place(trip).filter(|_| trip.state == TripState::Arrived)?;
+    let is_there = initiator.car.at.is_some_and(|car| meter::is_at(pickup.point, car));
+    let since = since.max(initiator.car.away_at.unwrap_or_default());
+    (pickup.is_approximate && trip.top_speed_kmh > 0 && initiator.by != Initiator::System)
+        .then(|| if is_there { at.since(since) } else { 0 })
+}
+
+/// Limits what a Start or a no-show has just earned to the result of [`at_guessed_pin_ms`].
+pub fn limit_to_proven(trip: &mut Trip, proven_ms: u64) {
+    let charged_ms = proven_ms.saturating_sub(trip.quote.tariff.wait_free_ms.into());
+    trip.waited_ms = trip.waited_ms.min(charged_ms.try_into().unwrap_or(u32::MAX));
+    if super::is_no_show(trip) && proven_ms < trip.no_show_ms.into() {
+        trip.bill = None;
+    }
 }
 
 /// Returns for how long the car has been at its place without a break, in milliseconds.

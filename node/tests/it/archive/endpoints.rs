@@ -44,7 +44,7 @@ const NOT_COMPARED: [(&str, &str); 7] = [
         "they show positions and other state of the present",
         "cars hotspots live meta nearby phone_backup place queue supply travel_times",
     ),
-    ("their records stay live", "driver_contact logins rider_contact"),
+    ("their records stay live", "driver_contact driver_notes logins rider_contact rider_notes"),
     (
         "emergencies have a store of their own",
         "follow_incidents incident incident_trail incidents sos_settings",

@@ -36,6 +36,8 @@ pub struct DriverChanges {
     pub city: Option<CityId>,
     /// As in [`RiderChanges`].
     pub calling_code: Option<u16>,
+    /// Needs feature level 3.
+    pub licence: Option<Option<String>>,
 }
 
 /// New values for a booking. `None` keeps a value, and `Some(None)` removes it.

@@ -45,6 +45,15 @@ pub enum Filter {
 }
 
 impl Filter {
+    /// Returns the end of a sentence that tells a dispatcher how the firm can allow such a car.
+    pub fn hint(self) -> &'static str {
+        if self == Self::Vehicle {
+            "; an operator can let its class take other rides, in the standard tariff (also_vehicles)"
+        } else {
+            ""
+        }
+    }
+
     pub const ALL: [Self; 13] = [
         Self::Unknown,
         Self::Offline,

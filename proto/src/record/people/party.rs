@@ -61,6 +61,8 @@ pub struct Profile {
     pub account: bool,
     /// The rider's own daily allowance, in place of the tariff's.
     pub daily_allowance_minor: Option<u32>,
+    /// The number of a driver's taxi licence. Needs feature level 3.
+    pub licence: Option<String>,
 }
 
 /// The sum and number of the ratings that a party got, 1 to 5 stars each.

@@ -106,6 +106,8 @@ pub struct DeskDetails {
     pub lead_ms: Option<u32>,
     /// Who has last set or removed the agreed price.
     pub price_author: Option<PriceAuthor>,
+    /// The subject of the member of staff who has taken the booking. Needs feature level 3.
+    pub taken_by: Option<String>,
 }
 
 /// The member of staff who has named the price of a ride.

@@ -2,14 +2,17 @@
 //! houses there belong to that entry, so they share all its names and postcodes.
 
 use super::localities::{Area, Localities};
+use super::postcodes::{Postcode, Postcodes};
 use super::spellings::spellings;
-use super::words::words;
-use super::{AddressOrder, Found, FoundKind, SAME_STREET_RADIUS_M};
+use super::words::{is_number, words};
+use super::{
+    AddressOrder, Category, EXACT_RADIUS_M, Found, FoundKind, SAME_STREET_RADIUS_M, SearchOptions,
+};
 use crate::feature::{Feature, Geometry, Kind};
 use crate::geometry::{interpolate, length_m, metres, number, whole};
 use proto::Point;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]
 pub(super) struct House {
@@ -79,10 +82,17 @@ impl Entry {
     }
 
     fn add_postal(&mut self, feature: &Feature) {
-        add_new(
-            &mut self.address_words,
-            words(&feature.town).into_iter().chain(words(&feature.postal)),
-        );
+        let (postcode, further) = feature.postal_parts();
+        // The parts of `NP10 9BL` would let each other postcode of the town pass for an address.
+        let postcode = Some(words(postcode)).filter(|it| it.iter().all(|word| is_number(word)));
+        let all = [words(&feature.town), postcode.unwrap_or_default(), words(further)];
+        add_new(&mut self.address_words, all.concat());
+    }
+
+    /// Makes a street approximate if one of its points is far from its pin.
+    fn reach(&mut self, points: &[Point]) {
+        let Found { at, approximate, .. } = &mut self.found;
+        *approximate = *approximate || points.iter().any(|it| metres(*at, *it) > EXACT_RADIUS_M);
     }
 
     /// Returns the result for the place or street itself.
@@ -149,18 +159,26 @@ impl Streets {
     }
 
     /// Adds a house. If its street is not drawn in its area, the house stands for the street.
-    fn add_house(&mut self, house: &Feature, at: Point, area: Area) {
+    fn add_house(&mut self, house: &Feature, at: Point, area: Area, postcodes: &mut Postcodes) {
         let mut part = Entry::street(&house.street, "", at, area);
         if let Some(&street) = self.near(&part.names[0], at).first() {
             part.found.name.clone_from(&self.entries[street].found.name);
             part.names.clone_from(&self.entries[street].names);
         }
-        let street = self.add(part);
-        let street = &mut self.entries[street];
+        let id = self.add(part);
+        let street = &mut self.entries[id];
         street.add_postal(house);
+        street.reach(&[at]);
         let numbers = house.name.split(';').map(str::trim);
         let houses = numbers.map(|it| House { number: it.to_owned(), words: words(it), at });
-        street.houses.extend(houses.filter(|it| !it.words.is_empty()));
+        for new in houses.filter(|it| !it.words.is_empty()) {
+            postcodes.add(
+                house.postal_parts().0,
+                at,
+                Some((number(id), number(street.houses.len()))),
+            );
+            street.houses.push(new);
+        }
     }
 }
 
@@ -182,33 +200,37 @@ fn split_by_locality<'a>(
     areas.chunk_by(|a, b| a == b).map(part).collect()
 }
 
-pub(super) fn of_map(features: &[Feature], localities: &Localities) -> Vec<Entry> {
+pub(super) fn of_map(features: &[Feature], localities: &Localities) -> (Vec<Entry>, Postcodes) {
     let mut drawn = Vec::new();
     for way in features.iter().filter(|it| it.kind.is_way() && !it.name.is_empty()) {
-        drawn.extend(
-            split_by_locality(way, localities).into_iter().map(|part| (way.kind.form(), part)),
-        );
+        drawn.extend(split_by_locality(way, localities).into_iter().map(|part| (way, part)));
     }
     // A street is where its longest part for cars is.
-    drawn
-        .sort_by_key(|(form, (part, _))| (*form != Geometry::Street, Reverse(whole(part.reach_m))));
+    drawn.sort_by_key(|(way, (part, _))| {
+        (way.kind.form() != Geometry::Street, Reverse(whole(part.reach_m)))
+    });
     let mut streets = Streets::default();
     let mut points = Vec::new();
-    for (form, (part, line)) in drawn {
-        let street = streets.add(part);
+    for (way, (part, line)) in drawn {
+        let (form, street) = (way.kind.form(), streets.add(part));
+        streets.entries[street].reach(&way.line);
         points.extend(line.iter().filter(|_| form == Geometry::Street).map(|at| (*at, street)));
     }
     streets.add_junctions(points);
-    let mut places = Vec::new();
+    let (mut places, mut postcodes) = (Vec::new(), Postcodes::default());
     for feature in features {
         let Some(found) = Found::of(feature, AddressOrder::default()) else { continue };
         let area = localities.area_at(found.at, &feature.town);
         if feature.kind == Kind::Address {
-            streets.add_house(feature, found.at, area);
+            streets.add_house(feature, found.at, area, &mut postcodes);
         } else {
+            postcodes.add(feature.postal_parts().0, found.at, None);
+            let is_station = found.category == Some(Category::RailwayStation);
+            let more = if is_station { ";train station;railway station" } else { "" };
+            let aliases = format!("{}{more}", feature.aliases);
             let area = Area { local: area.local.filter(|_| !feature.kind.is_locality()), ..area };
             let address = (feature.street.clone(), feature.number.clone());
-            let mut place = Entry { area, address, ..Entry::new(found, &feature.aliases) };
+            let mut place = Entry { area, address, ..Entry::new(found, &aliases) };
             place.add_postal(feature);
             places.push(place);
         }
@@ -217,7 +239,42 @@ pub(super) fn of_map(features: &[Feature], localities: &Localities) -> Vec<Entry
     let mut entries = streets.entries;
     entries.extend(places);
     for Entry { found, area, .. } in &mut entries {
-        found.detail = localities.append_area("", *area);
+        found.detail = localities.append_area(&found.name, "", *area);
     }
-    entries
+    (entries, postcodes)
+}
+
+/// Returns the results for a postcode and a house number, which may be empty. If that names
+/// one house, it is the only result. Otherwise the area comes first, as a guessed pin, because
+/// people take a first result without a look.
+pub(super) fn results_for_postcode(
+    postcode: &Postcode,
+    entries: &[Entry],
+    number: &[String],
+    SearchOptions { near, order, .. }: SearchOptions<'_>,
+) -> Vec<Found> {
+    let houses = postcode.members.iter().filter_map(|(_, house)| {
+        let (street, house) = (*house)?;
+        let street = &entries[street as usize];
+        Some((street, &street.houses[house as usize]))
+    });
+    let fitting = houses.clone().filter(|(_, house)| house.words == number);
+    let mut results: Vec<Found> = fitting
+        .map(|(street, house)| {
+            let name = order.line(&street.found.name, &house.number);
+            street.result_named(FoundKind::Address, name, house.at)
+        })
+        .collect();
+    if results.len() == 1 {
+        return results;
+    }
+    results.sort_by_key(|house| whole(metres(near, house.at)));
+    let streets = BTreeSet::from_iter(houses.map(|(street, _)| street.found.name.as_str()));
+    let street = streets.first().filter(|_| streets.len() == 1).copied().unwrap_or_default();
+    let line = order.line(street, &number.join(" ").to_ascii_uppercase());
+    let name =
+        if line.is_empty() { postcode.name.clone() } else { format!("{line}, {}", postcode.name) };
+    let area = Found::new(FoundKind::Place, name, String::new(), postcode.centre());
+    results.insert(0, Found { category: Some(Category::Postcode), approximate: true, ..area });
+    results
 }

@@ -91,9 +91,10 @@ impl Localities {
         Some(&self.all[self.area_at(at, "").town?].name)
     }
 
-    /// Returns a line of an address with the name of an area at its end.
-    pub(super) fn append_area(&self, line: &str, area: Area) -> String {
-        match area.local.map(|it| &self.all[it].name) {
+    /// Returns a line of an address with the name of an area at its end, unless the place itself
+    /// has that name.
+    pub(super) fn append_area(&self, place: &str, line: &str, area: Area) -> String {
+        match area.local.map(|it| &self.all[it].name).filter(|name| *name != place) {
             Some(name) if line.is_empty() => name.clone(),
             Some(name) => format!("{line}, {name}"),
             None => line.to_owned(),

@@ -95,7 +95,7 @@ impl Match<'_> {
             (None, Some(mapped)) => house(FoundKind::Address, &mapped.number),
             (None, None) => entry.result(order),
         };
-        let approximate = number.gap.is_some() || self.unmatched != 0;
+        let approximate = found.approximate || number.gap.is_some() || self.unmatched != 0;
         Found { approximate, unmatched: words(self.unmatched), ..found }
     }
 }

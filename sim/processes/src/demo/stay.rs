@@ -32,9 +32,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// Maximum number of riders. A third of the run's load leaves room for a browser on the same
-/// machine.
-const RIDERS_MAX: usize = 40;
+/// Maximum number of riders. They keep the town moving, and still leave room for a browser on the
+/// same machine.
+const RIDERS_MAX: usize = 90;
 /// How long the demo waits in a terminal for the visitor to ask it to stay.
 const OFFER_DURATION: Duration = Duration::from_secs(20);
 /// How often the terminal says that replicas are still missing after a kill.

@@ -91,6 +91,11 @@ const TESTS: &[CoveringTest] = &[
         name: "people_without_a_connection_follow_the_ride_and_a_dead_service_delays_none",
     },
     CoveringTest {
+        commands: &["AddNote"],
+        file: "node/tests/it/records.rs",
+        name: "notes_are_for_staff_only_bounded_and_erased_with_their_person",
+    },
+    CoveringTest {
         commands: &["SetKyc"],
         file: "tests/processes/offers.rs",
         name: "a_driver_whose_verification_ends_on_duty_goes_offline",

@@ -1,0 +1,25 @@
+//! What staff have written down about a rider or driver, such as a complaint. Only staff read it.
+
+use crate::ids::BookingId;
+use crate::units::WallMs;
+use serde::{Deserialize, Serialize};
+
+/// Maximum number of notes about one person. A further one displaces the oldest.
+pub const NOTES_MAX: usize = 100;
+
+/// A note. It never changes. Needs feature level 3.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    pub at: WallMs,
+    /// The subject of the writer's token.
+    pub author: String,
+    /// One line of at most 280 characters.
+    pub text: String,
+    /// The ride that it is about.
+    pub booking: Option<BookingId>,
+}
+
+/// The notes about one person as stored, oldest first. They are never archived, so an erasure
+/// deletes the only copy. Needs feature level 3.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notes(pub Vec<Note>);
