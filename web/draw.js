@@ -215,9 +215,15 @@ const SIGNS_MAX = 100;
  * @param {CanvasRenderingContext2D} context
  * @param {MapView} view
  * @param {Iterable<Track>} cars
- * @param {{ chosen?: string | null, hidden?: Set<string>, lines?: boolean, signs?: boolean }} [options]
+ * @param {{ chosen?: string | null, own?: string | null, hidden?: Set<string>, lines?: boolean,
+ *     signs?: boolean }} [options]
  */
-export function drawCars(context, view, cars, { chosen = null, hidden, lines = true, signs = true } = {}) {
+export function drawCars(
+    context,
+    view,
+    cars,
+    { chosen = null, own = null, hidden, lines = true, signs = true } = {},
+) {
     const { left, top, right, bottom } = view.bounds();
     /** @type {Record<string, Track[]>} */
     const seen = { R: [], P: [], F: [], O: [] };
@@ -248,13 +254,19 @@ export function drawCars(context, view, cars, { chosen = null, hidden, lines = t
             const x = Math.round((view.left(car.x) - side / 2) * dots) / dots;
             const y = Math.round((view.top(car.y) - side / 2) * dots) / dots;
             context.drawImage(image, x, y, side, side);
-            if (car.id === chosen) halo(context, view.left(car.x), view.top(car.y), radius);
+            if (car.id === chosen || car.id === own) halo(context, view.left(car.x), view.top(car.y), radius);
         }
     }
     for (const car of signs && count <= SIGNS_MAX ? Object.values(seen).flat() : []) {
         const text = signOf(`drv_${car.id}`, () => view.animate());
         if (text) sign(context, text, view.left(car.x), view.top(car.y) - radius - 12 * size());
     }
+    const ownCar =
+        own &&
+        Object.values(seen)
+            .flat()
+            .find(({ id }) => id === own);
+    if (ownCar) sign(context, 'Your car', view.left(ownCar.x), view.top(ownCar.y) - radius - 20 * size());
     return count;
 }
 

@@ -149,6 +149,8 @@ export function typed(minor, currency) {
  */
 export function minorOf(text, currency) {
     const decimals = decimalsOf(currency);
+    // Some currencies have three decimals, but `5,000` may still mean five thousand.
+    if (/^[1-9]\d{0,2},\d{3}$/.test(text.trim())) return null;
     const [, units, part = ''] = /^(\d{1,9})(?:[.,](\d+))?$/.exec(text.trim()) ?? [];
     return units === undefined || part.length > decimals ? null : Number(units + part.padEnd(decimals, '0'));
 }

@@ -1,7 +1,9 @@
 // Names of people and cities for pages that get only ids, and the time zones and countries of cities.
 
+/** @import { Vehicles } from './dev/types' */
+
 import { get } from './api.js';
-import { setCountry } from './format.js';
+import { sentence, setCountry, words } from './format.js';
 import { personUrl, url } from './url.js';
 
 /** Names that the tab keeps. */
@@ -138,3 +140,20 @@ export async function loadNames(ids, signal) {
     await Promise.all(Array.from({ length: AT_ONCE }, work));
     signal.throwIfAborted();
 }
+
+/**
+ * The firm's words for its classes and capabilities, by their names in the API.
+ * @type {Map<string, string>}
+ */
+const labels = new Map();
+
+/** @param {Vehicles} vehicles */
+export function learnLabels({ classes, capabilities = [] }) {
+    for (const { name, label } of [...classes, ...capabilities]) labels.set(name, label);
+}
+
+/** Returns the word for a class or a capability. @param {string} name */
+export const labelOf = (name) => labels.get(name) ?? sentence(words(name));
+
+/** Reads the firm's words for its classes, so that all pages use the same. */
+export const readLabels = () => get(url('/v1/vehicles'), { retry_timeout_ms: 0 }).then(learnLabels, () => {});

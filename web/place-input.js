@@ -8,7 +8,10 @@ import { newPlace } from './geo.js';
 import { t } from './texts.js';
 
 /** @typedef {LatLng & { address: string, approximate?: boolean }} Place */
-/** @typedef {Place & { name?: string, detail?: string, unmatched?: string[] }} Option */
+/**
+ * @typedef {Place & { name?: string, detail?: string, category?: string | null,
+ *     unmatched?: string[] }} Option
+ */
 /**
  * @typedef {object} Options
  * @property {string} label
@@ -100,7 +103,7 @@ class PlaceInput {
         this.#value = place;
         this.#found = [];
         this.input.value = place ? place.address || coordinates(place) : '';
-        this.#say(place?.approximate ? t('The map lacks this exact address, so the pin may be off.') : '');
+        this.#say(place?.approximate ? t('The map has no exact point for this, so the pin may be off.') : '');
         this.#close();
     }
 
@@ -186,7 +189,8 @@ class PlaceInput {
             this.#say(
                 t('“{words}” does not fit. Choose a place from the list.', { words: unmatched.join(' ') }),
             );
-        this.#mark(unmatched ? -1 : 0);
+        // Nor may they take the map, whose middle nobody has chosen.
+        this.#mark(unmatched || !this.#found.length ? -1 : 0);
     }
 
     /** @param {KeyboardEvent} event */
@@ -225,7 +229,7 @@ class PlaceInput {
         this.#marked = marked;
         const rows = this.#found.map((place) => [
             h('span', place.name ?? place.address),
-            h('small', [place.detail, doubt(place)].filter(Boolean).join(' · ')),
+            h('small', [categoryOf(place), place.detail, doubt(place)].filter(Boolean).join(' · ')),
         ]);
         if (this.#options.onpin) rows.push([h('span', { class: 'on-map' }, t('Choose on the map'))]);
         const option = (/** @type {HTMLElement[]} */ row, /** @type {number} */ n) => {
@@ -259,6 +263,22 @@ const coordinates = ({ lat, lng }) => `${lat.toFixed(5)}, ${lng.toFixed(5)}`;
 
 /** Says why a result may be the wrong place. @param {Option} option */
 const doubt = ({ approximate, unmatched }) =>
-    unmatched
-        ? t('without “{words}”', { words: unmatched.join(' ') })
-        : approximate && t('number not on the map');
+    unmatched ? t('without “{words}”', { words: unmatched.join(' ') }) : approximate && t('no exact point');
+
+/** @param {Option} option */
+function categoryOf({ category }) {
+    /** @type {Record<string, string>} */
+    const names = {
+        AIRPORT: t('Airport'),
+        RAILWAY_STATION: t('Railway station'),
+        BUS_STATION: t('Bus station'),
+        BUS_STOP: t('Bus stop'),
+        FERRY_TERMINAL: t('Ferry terminal'),
+        HOSPITAL: t('Hospital'),
+        HOTEL: t('Hotel'),
+        PARK: t('Park'),
+        LOCALITY: t('Town or district'),
+        POSTCODE: t('Postcode'),
+    };
+    return names[category ?? ''];
+}

@@ -3,6 +3,7 @@
 /** @import { Booking, BookingOffer, ConsideredDriver, Explanation, Payment, Search } from './dev/types' */
 
 import { distance, duration, sentence, some, time, words } from './format.js';
+import { labelOf } from './names.js';
 
 /** Why no offer was possible. @type {Record<string, string>} */
 const DROPPED = {
@@ -171,7 +172,7 @@ export function distinct(explanation) {
 function nobody(search, { capabilities, vehicle_type }, radius) {
     const lacks = /** @type {Record<string, string>} */ ({
         CAPABILITY: `with ${(capabilities ?? []).map(words).join(' and ') || 'what the rider needs'}`,
-        VEHICLE: `with the vehicle type ${words(vehicle_type ?? 'of the booking')}`,
+        VEHICLE: vehicle_type ? `of the class ${labelOf(vehicle_type)}` : 'of the booked class',
         SEATS: 'with enough seats',
         PICKUP_CAP: 'near enough by road',
         CITY: 'of this city',

@@ -126,6 +126,8 @@ export class BookingForm {
     /** @type {Edited | null} */
     #edited = null;
     #isSending = false;
+    /** The number of a call that came while the form had another one. */
+    #nextCaller = '';
     send = single(() => this.#send());
 
     /** @param {Desk} desk */
@@ -173,9 +175,18 @@ export class BookingForm {
         show(this.#result);
         this.#desk.pin(null);
         this.#fill(start?.draft ?? { places: [null, null], values: {} });
-        this.#caller.set(start?.caller ?? '', start?.rider);
+        this.#caller.set(start?.caller ?? this.#nextCaller, start?.rider);
+        if (!start) this.#nextCaller = '';
         if (this.#edited) this.#edited.before ??= this.#besidesWay();
         (this.#isAboard() ? this.#destination : start?.rider ? this.#pickup : this.#caller).input.focus();
+    }
+
+    /** Takes the number of a call. It waits if the form has a half-typed booking. @param {string} number */
+    takeCall(number) {
+        const isBegun = [this.#caller, ...this.#places()].some(({ input }) => input.value);
+        this.#nextCaller = number;
+        if (!isBegun) return this.begin();
+        show(this.#result, h('p', `${number} is calling. They come next, after this booking or Alt+N.`));
     }
 
     #isAboard() {

@@ -1,8 +1,8 @@
 // The jobs that the desk knows, and the words for them.
 
-/** @import { LiveJob, LiveJobs, Vehicles } from '../dev/types' */
+/** @import { LiveJob, LiveJobs } from '../dev/types' */
 
-import { sentence, some, words } from '../format.js';
+import { some } from '../format.js';
 import { unbilledText } from '../reasons.js';
 import { DAY_MS } from '../zones.js';
 import { dateOf } from './when.js';
@@ -118,20 +118,6 @@ export function carNote({ car, unbilled_ride }) {
 
 /** Returns the name of the person who rides. @param {LiveJob} job */
 export const nameIn = ({ passenger_name, rider_name }) => passenger_name || rider_name || 'Erased rider';
-
-/**
- * The firm's words for its classes and capabilities, by their names in the API.
- * @type {Map<string, string>}
- */
-const labels = new Map();
-
-/** @param {Vehicles} vehicles */
-export function learnLabels({ classes, capabilities = [] }) {
-    for (const { name, label } of [...classes, ...capabilities]) labels.set(name, label);
-}
-
-/** Returns the word for a class or a capability. @param {string} name */
-export const labelOf = (name) => labels.get(name) ?? sentence(words(name));
 
 /**
  * Returns what tells a ride from a plain one.

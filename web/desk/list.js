@@ -7,19 +7,9 @@ import { h, show } from '../dom.js';
 import { glyph } from '../icons.js';
 import { country, duration, money, number, sentence, words } from '../format.js';
 import { emergencyNote } from '../incidents.js';
-import { zoneOf } from '../names.js';
+import { labelOf, zoneOf } from '../names.js';
 import { empty } from '../ui.js';
-import {
-    addressOf,
-    carNote,
-    groupOf,
-    isLate,
-    kindsOf,
-    labelOf,
-    nameIn,
-    STATUSES,
-    TO_SETTLE,
-} from './jobs.js';
+import { addressOf, carNote, groupOf, isLate, kindsOf, nameIn, STATUSES, TO_SETTLE } from './jobs.js';
 import { clock, dayOf } from './when.js';
 
 const GROUPS = [...new Set([TO_SETTLE, ...Object.values(STATUSES).map(({ group }) => group)])];
@@ -167,7 +157,9 @@ function age({ status, since_ms, pickup_at_ms, city_id }, now) {
     const isAhead = status === 'SCHEDULED' && pickup_at_ms;
     const s = Math.max(0, Math.floor((isAhead ? pickup_at_ms - now : now - since_ms) / 1_000));
     const minutes = s < 3_600 ? `${Math.floor(s / 60)} min` : duration(s);
-    if (!isAhead) return s >= 60 ? minutes : status === 'SEARCHING' ? `${s} s` : 'now';
+    // A bare "2 min" beside "On the way" would read as an estimate.
+    const elapsed = STATUSES[status].group === 'Ended' ? `${minutes} ago` : `for ${minutes}`;
+    if (!isAhead) return s >= 60 ? elapsed : status === 'SEARCHING' ? `for ${s} s` : 'now';
     const day = dayOf(pickup_at_ms, now, zoneOf(city_id), 'short');
     return day === 'today' ? `In ${minutes}` : sentence(day);
 }

@@ -9,12 +9,12 @@ import { h, show } from '../dom.js';
 import { glyph } from '../icons.js';
 import { duration, money, sentence, some, words } from '../format.js';
 import { itineraryList } from '../itinerary.js';
-import { zoneOf } from '../names.js';
+import { labelOf, zoneOf } from '../names.js';
 import { ask, changes } from '../pages/booking-actions.js';
 import { reasonText } from '../reasons.js';
 import { call, facts, failure, link } from '../ui.js';
 import { url } from '../url.js';
-import { addressOf, isLate, labelOf, nameIn, STATUSES } from './jobs.js';
+import { addressOf, isLate, nameIn, STATUSES } from './jobs.js';
 import { clock, dayAndTime } from './when.js';
 
 /** A job is read once it has been chosen for this time, in milliseconds. A held arrow key reads none. */

@@ -105,6 +105,7 @@ test('a typed amount is exact, or refused', () => {
     assert.deepEqual(read('EUR', '12.34', '12,5', ' 7 ', '0.29'), [1_234, 1_250, 700, 29]);
     assert.deepEqual(read('EUR', '1,234', '1.234,00', '-5', '', '5.'), [null, null, null, null, null]);
     assert.deepEqual(read('JPY', '1234', '12.5'), [1_234, null]);
+    assert.deepEqual(read('IQD', '5,000', '5000', '0,250', '1.500'), [null, 5_000_000, 250, 1_500]);
 });
 
 test('an operator refunds a part, and learns the result', async () => {

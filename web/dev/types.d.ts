@@ -68,6 +68,7 @@ export type MapInfo = Schemas['MapInfo'];
 export type MapTile = Schemas['MapTile'];
 export type Trail = Schemas['Trail'];
 export type Receipt = Schemas['Receipt'];
+export type StaffNotes = Schemas['StaffNotes'];
 export type Seller = Schemas['Seller'];
 export type DaybookRow = Schemas['DaybookRow'];
 export type DaybookTotal = Schemas['DaybookTotal'];

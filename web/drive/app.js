@@ -190,7 +190,6 @@ function offerScreen(offer) {
                         nameOf(pickup),
                         dotted(
                             t('{duration} away', { duration: minutes(offer.eta_sec) }),
-                            distance(offer.distance_m),
                             offer.pickup_approximate && t('pin may be off'),
                         ),
                     ),

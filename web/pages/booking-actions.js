@@ -118,7 +118,11 @@ export function changes({ booking, trip, payment }, name) {
     if (trip?.payment_method === 'CASH' && trip.payment_status === 'PENDING') {
         return [button('Report the cash', 'P', () => cashOf(trip, name))];
     }
-    if (payment?.status === 'PAID' && payment.refunded_minor < payment.total_minor) {
+    if (
+        payment?.status === 'PAID' &&
+        payment.refunded_minor < payment.total_minor &&
+        claims().role !== 'dispatcher'
+    ) {
         return [button('Refund', 'U', () => refundOf(payment, name, trip))];
     }
     return payment ? billChanges(payment, name) : [];
@@ -337,7 +341,11 @@ function writeOff({ payment_id, total_minor, currency }, name) {
  * @param {Trip | null} [trip]
  * @returns {Question}
  */
-export function refundOf({ payment_id, total_minor, refunded_minor, currency, card }, name, trip) {
+export function refundOf(
+    { payment_id, booking_id, rider_id, total_minor, refunded_minor, currency, card },
+    name,
+    trip,
+) {
     const left = total_minor - refunded_minor;
     /** @type {Record<string, string>} */
     const ways = { ACCOUNT: "The account's bill falls by", WALLET: 'The wallet gets back' };
@@ -360,7 +368,13 @@ export function refundOf({ payment_id, total_minor, refunded_minor, currency, ca
         const what = `The refund of ${money(amount_minor, currency)}`;
         if (status === 'REFUSED')
             throw new Refusal({ detail: `${what} was refused by the payment service.` });
-        return status === 'REFUNDED' ? `${what} is ${card ? 'done' : 'recorded'}.` : `${what} is under way.`;
+        const result = `${what} is ${status !== 'REFUNDED' ? 'under way' : card ? 'done' : 'recorded'}.`;
+        if (!reason) return result;
+        const note = { body: { text: `${what}: ${reason}`, booking_id }, key: `${key}-note` };
+        return request('POST', url('/v1/riders/{id}/notes', { id: rider_id }), note).then(
+            () => result,
+            () => `${result} Its reason could not be saved as a note.`,
+        );
     };
     return {
         title: `Refund ${name}?`,
@@ -372,7 +386,7 @@ export function refundOf({ payment_id, total_minor, refunded_minor, currency, ca
             ...(mayDebit
                 ? [{ ...debitField, hint: 'Without an amount, the driver keeps the earnings.' }]
                 : []),
-            { ...REASON, hint: "The node's log keeps it. With a charge, the driver sees it." },
+            { ...REASON, hint: 'It becomes a note about the rider. With a charge, the driver sees it.' },
         ],
         run: async ({ amount = '', debit, reason }, key) => {
             const amount_minor = amountOf(debit, currency);

@@ -12,7 +12,7 @@ import { events, get, Refusal, sleep } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago, distance, duration, money, short, some, time, words } from '../format.js';
 import { pointOf } from '../geo.js';
-import { loadNames, nameOf, remember, zoneOf } from '../names.js';
+import { labelOf, loadNames, nameOf, remember, zoneOf } from '../names.js';
 import {
     actorText,
     decided,
@@ -205,7 +205,7 @@ function page(known, map, again) {
     const driver = trip?.driver;
     const car = driver
         ? [driver.vehicle.color, driver.vehicle.make, driver.vehicle.model].filter(Boolean).join(' ') ||
-          words(driver.vehicle.type)
+          labelOf(driver.vehicle.type)
         : '';
     return [
         head({
@@ -293,7 +293,7 @@ function page(known, map, again) {
                         [
                             'Wants',
                             [
-                                words(booking.vehicle_type),
+                                labelOf(booking.vehicle_type),
                                 booking.delivery
                                     ? some(booking.seats, 'box', 'boxes')
                                     : some(booking.seats, 'seat'),

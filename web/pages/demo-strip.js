@@ -15,8 +15,12 @@ const POLL_INTERVAL_MS = 500;
 const EXTENT_TTL_MS = 2_000;
 const LAMP_TEXTS = { up: 'running', down: 'dead', late: 'catching up' };
 
-/** @param {AbortSignal} signal @param {() => void} onopen called once, when all cars are on the map */
-export function demoStrip(signal, onopen) {
+/**
+ * @param {AbortSignal} signal
+ * @param {() => void} onopen called once, when all cars are on the map
+ * @param {(driver: string | null) => void} oncar called with the driver of the visitor's ride
+ */
+export function demoStrip(signal, onopen, oncar) {
     const strip = h('section', { class: 'panel strip', 'aria-label': 'Demo' });
     /** @type {Run | null} */
     let last = null;
@@ -28,7 +32,11 @@ export function demoStrip(signal, onopen) {
     const draw = () => last && show(strip, ...contents(last, rideLeader));
     const poll = async () => {
         while (!signal.aborted) {
-            if (last?.visit) rideLeader = await readRideLeader().catch(() => rideLeader);
+            const ride = last?.visit && (await readRide().catch(() => null));
+            if (ride) {
+                rideLeader = ride.leader;
+                oncar(ride.driver);
+            }
             draw();
             await sleep(POLL_INTERVAL_MS, signal);
         }
@@ -49,13 +57,17 @@ export function demoStrip(signal, onopen) {
     return strip;
 }
 
-/** Returns the node that leads the visitor's ride. `null` if they have no ride. */
-async function readRideLeader() {
+/** Returns the node that leads the visitor's ride, and its driver. Either may be `null`. */
+async function readRide() {
     if (!config.visitor) await readConfig();
     const id = config.visitor?.rider_id ?? '';
     const { active_booking_id } = await get(url('/v1/riders/{id}', { id }));
-    if (!active_booking_id) return null;
-    return (await get(url('/v1/cluster/lookup', { key: id }))).owner ?? null;
+    if (!active_booking_id) return { leader: null, driver: null };
+    const [{ owner }, { driver_id }] = await Promise.all([
+        get(url('/v1/cluster/lookup', { key: id })),
+        get(url('/v1/bookings/{id}', { id: active_booking_id })),
+    ]);
+    return { leader: owner ?? null, driver: driver_id ?? null };
 }
 
 /** @param {Run} run @param {string | null} rideLeader */
@@ -67,6 +79,7 @@ function contents(run, rideLeader) {
         h('p', { class: 'setting' }, start && `Simulated taxis: ${start.text}${pace}`),
         h('p', { class: 'story', role: 'status' }, story(run)),
         h('ul', { class: 'lamps' }, ...currentNodes(phase).map((node) => lamp(run, node, rideLeader))),
+        replacement(run),
         h(
             'p',
             { class: 'counts' },
@@ -83,6 +96,20 @@ function contents(run, rideLeader) {
 function nameOf(run, node) {
     const region = regionOf(run, node);
     return `Node ${node.replace(/^.*n/, '')}${region ? ` of region ${region}` : ''}`;
+}
+
+/** Explains a gap in the numbers of the lamps. @param {Run} run */
+function replacement(run) {
+    const nodes = currentNodes(run.visit ?? run);
+    const lost = run.faults.find(({ kind, node }) => kind === 'DISK_LOST' && !nodes.includes(node));
+    return (
+        lost &&
+        h(
+            'p',
+            { class: 'setting' },
+            `${nameOf(run, lost.node)} lost its disk. ${nameOf(run, nodes.at(-1) ?? '')} has replaced it.`,
+        )
+    );
 }
 
 /** Says what happened last. Only the checker can say that nothing was lost. @param {Run} run */

@@ -10,7 +10,7 @@ import { carList } from '../desk/cars.js';
 import { readLater } from '../desk/diary.js';
 import { copyOf } from '../desk/draft.js';
 import { BookingForm } from '../desk/form.js';
-import { isLate, Jobs, learnLabels } from '../desk/jobs.js';
+import { isLate, Jobs } from '../desk/jobs.js';
 import { LateJobs } from '../desk/late.js';
 import { JobList } from '../desk/list.js';
 import { DeskMap } from '../desk/map.js';
@@ -20,7 +20,7 @@ import { h, show } from '../dom.js';
 import { icon } from '../icons.js';
 import { duration } from '../format.js';
 import { Live } from '../live.js';
-import { borderOf, DESK_CITY, loadNames, nameOf, readCountry, zoneOf } from '../names.js';
+import { borderOf, DESK_CITY, learnLabels, loadNames, nameOf, readCountry, zoneOf } from '../names.js';
 import { url } from '../url.js';
 import { DAY_MS } from '../zones.js';
 
@@ -52,6 +52,22 @@ export async function open({ main, signal, query }) {
     const desk = new Desk(main, { cities, city, mayBook }, signal);
     desk.form.serve(city, vehicles);
     desk.form.begin(saved);
+    const takeCall = (/** @type {URLSearchParams} */ query) => {
+        // An unescaped plus sign arrives as a space.
+        const caller = query.get('caller')?.replace(/^ /, '+');
+        if (!caller) return false;
+        if (mayBook) desk.form.takeCall(caller);
+        // The same number may call again, which must change the address.
+        history.replaceState(history.state, '', '#/desk');
+        return true;
+    };
+    takeCall(query);
+    // A call must not open the desk anew, because the dispatcher may be typing.
+    const onhashchange = (/** @type {Event} */ event) => {
+        const [page, search] = location.hash.split('?');
+        if (page === '#/desk' && takeCall(new URLSearchParams(search))) event.stopImmediatePropagation();
+    };
+    addEventListener('hashchange', onhashchange, { capture: true, signal });
     desk.choose(query.get('job'));
     signal.addEventListener('abort', () => (saved = desk.form.saved()));
 }

@@ -6,8 +6,8 @@
 
 import { get, sleep } from '../api.js';
 import { h, show } from '../dom.js';
-import { duration, some, words } from '../format.js';
-import { loadNames, nameOf } from '../names.js';
+import { duration, some } from '../format.js';
+import { labelOf, loadNames, nameOf } from '../names.js';
 import { seen } from '../sight.js';
 import { asCurl, empty, head, link, outdated, state, stateText, table, toSettings } from '../ui.js';
 import { url } from '../url.js';
@@ -23,6 +23,18 @@ const STATES = new Map([
 const AGAIN_MS = 5_000;
 /** The most drivers in the list. The search field finds the others. */
 const ROWS_MAX = 1_000;
+/** The list names a verification that ends within so many days. */
+const WARNING_DAYS = 30;
+
+/**
+ * Says that a driver's verification ends soon; empty otherwise.
+ * @param {ListedDriver} driver
+ * @param {number} now
+ */
+export function verificationNote({ kyc_until_ms }, now) {
+    const days = Math.ceil(((kyc_until_ms ?? Infinity) - now) / 86_400_000);
+    return days > WARNING_DAYS ? '' : days > 0 ? `Ends in ${some(days, 'day')}` : 'Has ended';
+}
 
 /** @param {Visit} visit */
 export async function open({ main, signal, query }) {
@@ -107,7 +119,11 @@ function list({ rows, partial, more }, wanted) {
         },
         { name: 'Call sign', cell: ({ call_sign }) => call_sign },
         { name: 'Plate', cell: ({ plate }) => plate },
-        { name: 'Class', cell: ({ vehicle_type }) => words(vehicle_type) },
+        { name: 'Class', cell: ({ vehicle_type }) => labelOf(vehicle_type) },
+        rows.some((row) => verificationNote(row, now)) && {
+            name: 'Verification',
+            cell: (row) => h('strong', { class: 'bad' }, verificationNote(row, now)),
+        },
         { name: 'Booking', cell: ({ booking_id }) => link(booking_id) },
         cities.size > 1 && { name: 'City', cell: ({ city_id }) => nameOf(city_id) || city_id },
     ];

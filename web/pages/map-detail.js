@@ -7,10 +7,10 @@
 import { get } from '../api.js';
 import { h } from '../dom.js';
 import { icon } from '../icons.js';
-import { ago, number, words } from '../format.js';
+import { ago, number } from '../format.js';
 import { callerOf, openIncidents, placeOf } from '../incidents.js';
 import { itineraryList } from '../itinerary.js';
-import { loadNames, nameOf } from '../names.js';
+import { labelOf, loadNames, nameOf } from '../names.js';
 import { facts, filled, link, nodeLink, state } from '../ui.js';
 import { url } from '../url.js';
 
@@ -64,7 +64,7 @@ async function driver(id, plan) {
         h('h2', link(driver_id, name)),
         state(found.status),
         facts([
-            ['Vehicle', car || words(vehicle.type)],
+            ['Vehicle', car || labelOf(vehicle.type)],
             ['Plate', vehicle.plate],
             ['Booking', current_booking_id ? link(current_booking_id) : null],
             ['Next booking', next_booking_id ? link(next_booking_id) : null],
@@ -93,7 +93,7 @@ async function booking(id, signal) {
             ['Booked', ago(created_at_ms)],
             ['From', pickup.address],
             ['To', destination.address],
-            ['Vehicle', words(vehicle_type)],
+            ['Vehicle', labelOf(vehicle_type)],
             ['Search', attempt ? `number ${attempt}` : null],
             ['Offers', offers.length],
         ]),

@@ -5,7 +5,7 @@
 /** @import { Bounds } from '../geo.js' */
 /** @import { LiveCell, Warning } from '../dev/types' */
 
-import { config, curl } from '../api.js';
+import { config, curl, get } from '../api.js';
 import { BaseMap } from '../base-map.js';
 import { h, show } from '../dom.js';
 import { glyph, icon } from '../icons.js';
@@ -86,6 +86,8 @@ export function open({ main, signal, query }) {
     let alarm;
     let heard = false;
     let settling = 0;
+    /** The car of the demo's visitor. @type {string | null} */
+    let own = null;
 
     const legend = h('section', { class: 'panel legend', 'aria-label': 'Legend' });
     const notice = h('div', { class: 'notice', role: 'status' });
@@ -111,6 +113,7 @@ export function open({ main, signal, query }) {
                 const is = (/** @type {string} */ kind) => (chosen?.kind === kind ? chosen.id : null);
                 drawCars(context, view, tracks.cars.values(), {
                     chosen: is('car'),
+                    own,
                     hidden,
                     lines: itinerary.length <= 2 && !config.demo,
                     signs: !config.demo,
@@ -206,7 +209,15 @@ export function open({ main, signal, query }) {
         look();
     }
     host.append(legend, notice, scale, controls(), side, list);
-    if (config.demo) host.append(demoStrip(signal, () => query.has('at') || showAll()));
+    if (config.demo) {
+        const oncar = (/** @type {string | null} */ driver) => (own = driver?.slice('drv_'.length) ?? null);
+        host.append(demoStrip(signal, () => query.has('at') || showAll(), oncar));
+    }
+    // Until there are cars, the map shows the town of the road file instead of the world.
+    get(url('/v1/map'), { signal }).then(
+        ({ bounds: it }) => it && !box && view.fit(new Box(it.south, it.west, it.north, it.east).bounds()),
+        () => {},
+    );
     count();
     age();
     detail(side, chosen, context(), signal);

@@ -11,7 +11,7 @@ import { claims, get, Refusal, request } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago, duration, money, percent, sentence, short, time, typed, words } from '../format.js';
 import { pointOf } from '../geo.js';
-import { loadNames, nameOf, readCurrency, remember, zoneOf } from '../names.js';
+import { labelOf, loadNames, nameOf, readCurrency, remember, zoneOf } from '../names.js';
 import { paymentText, reasonText } from '../reasons.js';
 import { smallMap } from '../small-map.js';
 import {
@@ -34,6 +34,7 @@ import {
 } from '../ui.js';
 import { url } from '../url.js';
 import { amountOf } from './booking-actions.js';
+import { notesCard } from './notes.js';
 import { readCities } from './report-parts.js';
 
 /** How often the position of a driver is read, in milliseconds. */
@@ -43,6 +44,9 @@ const AGAIN_MS = 2_000;
 export async function open(visit) {
     await (visit.id.startsWith('drv_') ? driver(visit) : rider(visit));
 }
+
+/** Returns true for operators and this other role. @param {string} [role] */
+const hasRole = (role) => ['operator', role].includes(claims().role ?? 'operator');
 
 const HOUR = 3_600;
 /** @type {[string, string][]} */
@@ -70,7 +74,7 @@ function invite(id, { name, phone }) {
                 return `The invitation is on its way to ${phone}.`;
             },
         });
-    return phone && h('button', { type: 'button', onclick }, 'Invite');
+    return hasRole('dispatcher') && phone && h('button', { type: 'button', onclick }, 'Invite');
 }
 
 /**
@@ -80,6 +84,7 @@ function invite(id, { name, phone }) {
  * @param {() => void} again
  */
 function ban(path, { name, banned_until_ms }, again) {
+    if (!hasRole('support')) return null;
     const act = async (/** @type {Parameters<typeof change>[0]} */ wanted) => {
         if (await change(wanted)) again();
     };
@@ -169,7 +174,7 @@ function fund(path, { name, balances }, again) {
  * @param {() => void} again
  */
 function allowance(path, { name, daily_allowance_minor: own }, currency, again) {
-    if ((claims().role ?? 'operator') !== 'operator') return null;
+    if (!hasRole()) return null;
     const value = typeof own === 'number' ? typed(own, currency) : '';
     const onclick = async () => {
         const done = await change({
@@ -374,6 +379,7 @@ async function rider({ main, signal, id }) {
                 rows,
             ),
     );
+    const notes = notesCard(path, signal);
     const draw = async () => {
         /** @type {[Rider, Eligibility, string | null]} */
         const [person, eligibility, currency] = await Promise.all([
@@ -435,6 +441,7 @@ async function rider({ main, signal, id }) {
                     ]),
                 ),
             ),
+            notes,
             h('section', { class: 'card' }, h('h2', 'Bookings'), rides),
         );
     };
@@ -482,7 +489,7 @@ async function driver({ main, signal, id }) {
     );
     // The focus may be in the trips, so they do not move when the rest is drawn again.
     const past = h('section', { class: 'card' }, h('h2', 'Trips'), trips);
-    const top = h('div');
+    const [top, notes] = [h('div'), notesCard(path, signal)];
     /** @typedef {[Driver, Eligibility, DriverMeta | 'silent' | null]} Known */
     /** @type {Known | null} */
     let known = null;
@@ -508,7 +515,7 @@ async function driver({ main, signal, id }) {
         const meta = last === 'silent' ? null : last;
         const { driver_id, name, vehicle, acceptance_rate: accepts } = person;
         const car = [vehicle.color, vehicle.make, vehicle.model].filter(Boolean).join(' ');
-        show(main, top, past);
+        show(main, top, notes, past);
         show(
             top,
             head({
@@ -523,7 +530,9 @@ async function driver({ main, signal, id }) {
                 actions: [
                     toSettings(`drivers?edit=${id}`, 'Edit'),
                     invite(id, person),
-                    ...(isVerified(person) ? [] : [verify(path, person, () => void load().catch(draw))]),
+                    ...(isVerified(person) || !hasRole()
+                        ? []
+                        : [verify(path, person, () => void load().catch(draw))]),
                     ban(path, person, () => void load().catch(draw)),
                     asCurl(path, path.join('/can_accept_bookings'), path.join('/meta')),
                 ],
@@ -563,12 +572,14 @@ async function driver({ main, signal, id }) {
                             [
                                 'Vehicle',
                                 sentence(
-                                    [car, words(vehicle.type), `${vehicle.seats} seats`]
+                                    [car, labelOf(vehicle.type), `${vehicle.seats} seats`]
                                         .filter(Boolean)
                                         .join(', '),
                                 ),
                             ],
                             ['Plate', vehicle.plate],
+                            ['Licence of the car', vehicle.licence_number],
+                            ['Licence of the driver', person.licence_number],
                             ['Offers', vehicle.capabilities.map(words).join(', ')],
                             ['Phone', call(person.phone) ?? 'unknown'],
                             ['Rating', stars(person.rating)],

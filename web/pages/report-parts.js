@@ -337,6 +337,9 @@ export function rowsCsv(rows, timeZone) {
         ...plainColumns('currency'),
         ...amountColumns('total', 'tax', 'platform', 'driver', 'tip'),
         ...plainColumns('booking_id', 'trip_id', 'rider_id', 'driver_id', 'review_reason'),
+        booked: (/** @type {DaybookRow} */ row) =>
+            row.booked_at_ms ? new Date(row.booked_at_ms).toLocaleString('sv', { timeZone }) : '',
+        ...plainColumns('taken_by', 'plate', 'driver_licence_number', 'vehicle_licence_number'),
     };
     return csv(columns, [...rows].reverse());
 }

@@ -216,8 +216,9 @@ export function when(ms, zone) {
     return day(ms) === day(Date.now()) ? clock : `${day(ms)}, ${clock}`;
 }
 
-/** @param {string} name */
-export const firstName = (name) => name.split(' ')[0] ?? name;
+/** Returns the first word, unless the name is such as "Mrs Bevan" or "Caller 0199". @param {string} name */
+export const firstName = (name) =>
+    /^(mrs?|ms|miss|dr)\.? |^\S+ \d+$/i.test(name) ? name : (name.split(' ')[0] ?? name);
 
 /** What people call the payment methods. @type {Record<string, string>} */
 export const METHODS = {

@@ -42,11 +42,30 @@ const HOME_MS = 10_000;
 
 /** Free cars, each within 200 m of its real place. @type {LatLng[]} */
 let cars = [];
+/** In `localStorage`: when a free car last took parcels. That counts for a month, because all may be busy. */
+const PARCELS_SEEN_AT = 'hansom.ride.parcels';
+const takesParcels = () =>
+    !here.last || Date.now() - Number(localStorage.getItem(PARCELS_SEEN_AT)) < 30 * 86_400_000;
+let askedForParcelsAt = 0;
+
+/** Asks whether a car takes parcels, once a minute until one does. @param {LatLng} at */
+async function askForParcels({ lat, lng }) {
+    if (takesParcels() || !cars.length || Date.now() - askedForParcelsAt < 60_000) return;
+    askedForParcelsAt = Date.now();
+    const isTaken = await call('GET', url('/v1/cars', { lat, lng, parcels: true })).then(
+        (found) => found.cars.length > 0,
+        // A node of 0.2.0 cannot say.
+        (error) => codeOf(error) === 'BAD_REQUEST',
+    );
+    if (isTaken) localStorage.setItem(PARCELS_SEEN_AT, String(Date.now()));
+    render();
+}
 
 const readCars = background(async () => {
     if (here.last)
         ({ cars } = await call('GET', url('/v1/cars', { lat: here.last.lat, lng: here.last.lng })));
     render();
+    if (here.last) await askForParcels(here.last);
 });
 
 /** @returns {Screen} */
@@ -69,7 +88,7 @@ function homeScreen() {
             button([icon('search'), t('Where to?')], () => editPlaces({ places }), 'where'),
             actions(
                 button([icon('clock'), t('Ride later')], later),
-                button([icon('box'), t('Send a parcel')], parcel),
+                takesParcels() && button([icon('box'), t('Send a parcel')], parcel),
             ),
             open.length > 0 && h('div', h('h2', t('Upcoming')), rows(...open.map(bookingRow))),
             recent.length > 0 &&

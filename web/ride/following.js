@@ -143,7 +143,9 @@ function tools(journey) {
                 t('Call'),
             ),
         booking.status !== 'SCHEDULED' && button([icon('share'), t('Share')], () => share(booking)),
-        trip && button([icon('cash'), t('Tip')], () => askTip(trip), '', { disabled: isPending('tip') }),
+        trip &&
+            hasBegun(trip) &&
+            button([icon('cash'), t('Tip')], () => askTip(trip), '', { disabled: isPending('tip') }),
         trip && !trip.share && !trip.delivery && button([icon('pin'), t('Route')], () => changeRoute(trip)),
         !(trip && hasBegun(trip)) &&
             button([icon('close'), t('Cancel')], () => cancel(journey).catch(complain), 'bad', {

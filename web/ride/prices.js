@@ -39,7 +39,7 @@ import {
     wayOf,
 } from './draft.js';
 import { editPlaces } from './places.js';
-import { addCard, billNotes, cardName } from './rider.js';
+import { addCard, billNotes, cardName, legalLinks } from './rider.js';
 
 /** @import { Screen } from '../phone/shell.js' */
 /** @import { NewDelivery, RideQuote } from '../dev/types' */
@@ -217,7 +217,12 @@ function bookButton(draft, ride) {
     if (!ride) return button(t('Choose a ride'), () => {}, 'main', { disabled: true });
     if (isPending('book')) return button(t('Booking…'), () => {}, 'main', { disabled: true });
     if (chosenMethod(ride) === 'CARD' && !cardName())
-        return button(t('Add a card'), addCard, 'main', { disabled: isPending('card') });
+        return h(
+            'div',
+            { class: 'stack' },
+            legalLinks(),
+            button(t('Add a card'), addCard, 'main', { disabled: isPending('card') }),
+        );
     const car = labelOf(ride);
     const label = draft.pickup_at
         ? t('Schedule {car}', { car })

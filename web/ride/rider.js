@@ -7,7 +7,7 @@ import { me } from '../phone/account.js';
 import { mayObject, objectionFields, unpaidText } from '../phone/bill.js';
 import { isPending, send } from '../phone/commands.js';
 import { background, call, isRetryable, patiently, unlessRetryable } from '../phone/network.js';
-import { actions, button, note, row, rows, warning, when } from '../phone/parts.js';
+import { actions, button, city, note, row, rows, warning, when } from '../phone/parts.js';
 import { leaveFor, lookUpOnReturn, payWithBank, returnUrl } from '../phone/paying.js';
 import { ask, complain, openPanel, render, say } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
@@ -198,6 +198,17 @@ export async function addCard() {
     leaveFor(checkout.url);
 }
 
+/** The firm's terms and privacy notice, for the screens that save a card. */
+export function legalLinks() {
+    const { terms_url, privacy_url } = city.seller ?? {};
+    const links = [
+        terms_url && h('a', { href: terms_url, target: '_blank' }, t('Terms')),
+        terms_url && privacy_url && ' · ',
+        privacy_url && h('a', { href: privacy_url, target: '_blank' }, t('Privacy notice')),
+    ];
+    return !!(terms_url || privacy_url) && h('p', { class: 'muted' }, ...links);
+}
+
 /** Returns the saved card as people recognise it. */
 export function cardName() {
     const card = rider.record?.card;
@@ -234,6 +245,7 @@ export function openWallet() {
                     onclick: addCard,
                 }),
             ),
+            legalLinks(),
         ];
     });
 }

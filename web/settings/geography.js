@@ -6,7 +6,7 @@
 
 import { config, get, request } from '../api.js';
 import { some } from '../format.js';
-import { readCountry, readCurrency } from '../names.js';
+import { readCountry } from '../names.js';
 import { empty, table } from '../ui.js';
 import { url } from '../url.js';
 import { choice, Invalid, quantity, text, texts, tick, ticks } from './fields.js';
@@ -125,6 +125,14 @@ const cityGroups = (classes, others) => [
             text({ name: 'tax_number', label: 'Tax number', optional: true }),
             text({ name: 'phone', label: 'Phone of the office', optional: true, max: 32 }),
             text({ name: 'address', label: 'Address', optional: true, wide: true, max: 256 }),
+            text({
+                name: 'terms_url',
+                label: 'Link to your terms',
+                optional: true,
+                max: 200,
+                hint: 'Riders see both links before they save a card.',
+            }),
+            text({ name: 'privacy_url', label: 'Link to your privacy notice', optional: true, max: 200 }),
         ],
     },
 ];
@@ -149,12 +157,13 @@ export const cities = {
         );
     },
     async form(id) {
-        const [all, vehicles, currency] = await Promise.all([readCities(), readVehicles(), readCurrency()]);
+        const [all, vehicles] = await Promise.all([readCities(), readVehicles()]);
         const old = entryOf(all, id, (city) => city.id);
         const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
         const fresh = {
             country: all[0]?.body.country ?? countryOf(timeZone),
-            currency,
+            // Browsers do not know a country's currency, and a wrong guess would reach every receipt.
+            currency: all[0]?.body.currency,
             time_zone: timeZone,
             languages: [new Intl.Locale(navigator.language).language],
             classes: ['SEDAN'],
@@ -176,8 +185,16 @@ export const cities = {
                 classes: body.classes?.length ? body.classes : classes.map(([name]) => name),
             },
             groups: cityGroups(classes, old ? without(all, old) : all),
-            async save({ seller_name: name, address = '', tax_number = '', phone, ...values }) {
-                if (!name && (address || tax_number || phone))
+            async save({
+                seller_name: name,
+                address = '',
+                tax_number = '',
+                phone,
+                terms_url,
+                privacy_url,
+                ...values
+            }) {
+                if (!name && (address || tax_number || phone || terms_url || privacy_url))
                     throw new Invalid('Receipts need it.', 'seller_name');
                 const rings = values.rings.map((/** @type {Ring} */ ring) =>
                     ring.map(({ lat, lng }) => [lat, lng]),
@@ -186,7 +203,7 @@ export const cities = {
                     ...body,
                     ...values,
                     rings,
-                    seller: name && { name, address, tax_number, phone },
+                    seller: name && { name, address, tax_number, phone, terms_url, privacy_url },
                 });
                 void readCountry();
             },

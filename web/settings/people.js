@@ -69,12 +69,13 @@ const withLimit = (list, drivers) =>
 const dayOf = (ms) => new Date(ms).toLocaleDateString('sv');
 
 /** @param {Driver} driver @returns {Values} */
-function driverValues({ name, phone, city_id, vehicle, kyc_verified, kyc_until_ms }) {
+function driverValues({ name, phone, city_id, vehicle, licence_number, kyc_verified, kyc_until_ms }) {
     const verified = kyc_verified && (kyc_until_ms ?? Infinity) > Date.now();
     return {
         name,
         phone,
         city_id,
+        driver_licence: licence_number,
         ...vehicle,
         verified,
         until: verified && kyc_until_ms ? dayOf(kyc_until_ms) : undefined,
@@ -88,6 +89,7 @@ const driverGroups = (cities, vehicles) => [
         fields: [
             text({ name: 'name', label: 'Name' }),
             phone({ name: 'phone', label: 'Phone', optional: true, hint: PHONE_HINT }),
+            text({ name: 'driver_licence', label: 'Licence of the driver', optional: true, max: 40 }),
             ...(cities.length > 1 ? [choice({ name: 'city_id', label: 'City', options: cities })] : []),
         ],
     },
@@ -102,6 +104,7 @@ const driverGroups = (cities, vehicles) => [
                 hint: 'The map shows it, such as 42.',
             }),
             text({ name: 'plate', label: 'Number plate', optional: true }),
+            text({ name: 'licence_number', label: 'Licence of the car', optional: true, max: 40 }),
             choice({ name: 'type', label: 'Class', options: kindOptions(vehicles.classes) }),
             quantity({
                 name: 'seats',
@@ -152,10 +155,16 @@ const driverGroups = (cities, vehicles) => [
  * Registers or changes a driver, and then their verification, which a change of the car ends.
  * @param {Driver | null} old @param {Values} values @param {string} key
  */
-async function saveDriver(old, { name, phone = null, city_id, verified, until, ...vehicle }, key) {
+async function saveDriver(
+    old,
+    { name, phone = null, city_id, driver_licence, verified, until, ...vehicle },
+    key,
+) {
     const left_ms = until ? new Date(`${until}T23:59:59`).getTime() - Date.now() : VERIFIED_MAX_MS;
     if (left_ms < 1_000) throw new Invalid('This day has passed.', 'until');
-    const body = { name, phone, city_id, vehicle };
+    // Nodes of 0.2.0 refuse the field, so it is sent only if there is a number to set or remove.
+    const licence_number = driver_licence ?? (old?.licence_number ? null : undefined);
+    const body = { name, phone, city_id, licence_number, vehicle };
     if (old) await requireUnchanged(url('/v1/drivers/{id}', { id: old.driver_id }), old, driverValues);
     /** @type {Driver} */
     const driver = await (old

@@ -247,17 +247,30 @@ function standardTariff(prices) {
         options: METHODS,
         hint: 'Cards need a payment service in the configuration file. Customers with an account need no entry here.',
     });
+    const largerCars = ticks({
+        name: 'also_vehicles',
+        label: 'These classes also take the rides of other classes',
+        optional: true,
+        options: prices.classes,
+        hint: 'Such as a six-seater on an ordinary job. The rider pays the price of the class that they booked. At most three.',
+    });
     return {
         title: 'Standard tariff',
-        values: { ...base.tariff, payment_methods: base.payment_methods },
-        groups: [{ title: 'Payment', fields: [methods] }, ...tariffGroups(prices, false)],
+        values: { ...base.tariff, payment_methods: base.payment_methods, also_vehicles: base.also_vehicles },
+        groups: [
+            { title: 'Payment', fields: [methods] },
+            ...tariffGroups(prices, false),
+            { title: 'Larger cars', fields: [largerCars] },
+        ],
         advice: (values) =>
             example(values, prices.currency({}), prices.unit({})) +
             (values.cancel_fee_minor && values.payment_methods?.includes('CARD') === false
                 ? ' Without cards, riders cannot pay a cancellation fee, and it blocks their next booking. Set it to 0.'
                 : ''),
-        save: ({ payment_methods, ...tariff }) =>
-            prices.save({ base: { ...base, payment_methods, tariff: { ...base.tariff, ...tariff } } }),
+        save: ({ payment_methods, also_vehicles = [], ...tariff }) =>
+            prices.save({
+                base: { ...base, payment_methods, also_vehicles, tariff: { ...base.tariff, ...tariff } },
+            }),
     };
 }
 

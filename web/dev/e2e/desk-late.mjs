@@ -35,7 +35,7 @@ await scenario({ nodes: 3, settings: { policy: { ...PATIENT, booking_ttl_ms: 4_0
     await desk.see('There are no jobs.');
     await desk.run(COUNT_NOTES);
     await desk.keys('Alt+n', caller.phone, 'Enter', 'central sta', 'Enter', 'hospital', 'Control+Enter');
-    await desk.see(/1 free driver within .*, none with the vehicle type sedan/, '.job.late');
+    await desk.see(/1 free driver within .*, none of the class Car/, '.job.late');
     await desk.see('1 late');
     const id = await desk.run('return document.querySelector(".job").id');
     await desk.audit('desk-late');

@@ -69,7 +69,7 @@ await scenario({}, async (stage) => {
 
     await type('mill 99', 'Enter');
     await chosen('Mill Street 99');
-    await page.see('The map lacks this exact address');
+    await page.see('The map has no exact point');
     assert(await page.run('return field.value.approximate'));
     await page.run('return field.locate(field.value)');
     assert(await page.run('return !field.value.approximate'), 'a pin that a person sets is no guess');

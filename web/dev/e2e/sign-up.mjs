@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { assertDocumented, choosePlace, PATIENT, setPolicy } from '../phones.mjs';
 import { PLACES, scenario } from '../stage.mjs';
 
-const seller = { name: 'Sampleton Cabs', phone: '+358 9 555 0100' };
+const seller = { name: 'Sampleton Cabs', phone: '+358 9 555 0100', terms_url: 'https://cabs.example/terms' };
 const settings = { channels: { sms: { countries: ['358'] } } };
 const FIRST_LOAD_BYTES_MAX = 133_000;
 const PHONE = { width: 360, height: 740, at: PLACES.hotel };
@@ -39,6 +39,7 @@ await scenario({ sms: true, payments: true, city: { seller, country: 'FI' }, set
 
     await rider.click('Where to?');
     await choosePlace(rider, 'Destination', PLACES.hospital);
+    await rider.see('Terms');
     await rider.click('Add a card');
     await rider.click('Save card');
     await rider.see('Visa 4242');

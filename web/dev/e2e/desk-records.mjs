@@ -1,0 +1,43 @@
+// A call from a softphone, a pickup that the map lacks, and a complaint about the driver.
+
+import assert from 'node:assert/strict';
+import { PLACES, scenario } from '../stage.mjs';
+
+await scenario({}, async (stage) => {
+    const [ada, dee] = [await stage.rider(), await stage.driver({ at: PLACES.hotel })];
+    await stage.api('PUT', `/v1/drivers/${dee.id}/kyc`, { for_s: 10 * 86_400 });
+    const desk = await stage.browser();
+    await desk.signIn('dispatcher');
+    await desk.see('There are no jobs.');
+    const call = (number) => desk.run(`location.hash = '#/desk?caller=${number}'`);
+    const texts = () =>
+        desk.run(`return [...document.querySelectorAll('.route input')].map((it) => it.value)`);
+
+    await call(ada.phone);
+    await desk.see('Ada Lind', '.caller');
+    await desk.keys('Enter', 'zzyzx');
+    await desk.see('No place has this name.');
+    await desk.keys('Enter', 'Tab', 'hospital', 'Enter', 'Control+Enter');
+    await desk.see(/pickup/i, '.result');
+    assert.deepEqual((await stage.api('GET', '/v1/bookings')).bookings, []);
+    const typed = await texts();
+    assert.equal(typed[0], 'zzyzx');
+
+    await call('+358405550177');
+    await desk.see('+358405550177 is calling');
+    assert.deepEqual(await texts(), typed);
+    await desk.audit('desk-next-caller');
+    await desk.keys('Alt+n');
+    await desk.until(`document.querySelector('[name=caller]').value === '+358405550177'`);
+
+    await desk.run(`location.hash = '#/drivers'`);
+    await desk.see('Ends in 10 days');
+    await desk.click('Dee Virta');
+    await desk.click('Add a note');
+    await desk.fill('What has happened', 'A caller says that the car smelled of smoke.');
+    await desk.click('Save the note');
+    await desk.see(/Notes[^]*smelled of smoke/);
+    assert.doesNotMatch(await desk.text('main'), /\bBan\b/);
+    await desk.audit('driver-notes');
+    await desk.check();
+});

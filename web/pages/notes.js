@@ -1,0 +1,60 @@
+// What staff have noted about a rider or driver, such as a complaint.
+
+/** @import { Url } from '../url.js' */
+/** @import { StaffNotes } from '../dev/types' */
+
+import { get, request } from '../api.js';
+import { h } from '../dom.js';
+import { dateAndTime, time } from '../format.js';
+import { card, change, filled, link } from '../ui.js';
+
+/**
+ * Returns the card with a person's notes, and the button that adds one.
+ * @param {Url<'/v1/riders/{id}' | '/v1/drivers/{id}'>} person
+ * @param {AbortSignal} signal
+ */
+export function notesCard(person, signal) {
+    const list = h('div');
+    const again = filled(list, signal, async () => {
+        /** @type {StaffNotes} */
+        const { notes } = await get(person.join('/notes'), { signal, retry_timeout_ms: 0 });
+        if (!notes.length) return [h('p', { class: 'faint' }, 'There is none. Only staff see notes.')];
+        return notes.map(({ at_ms, author, text, booking_id }) =>
+            h(
+                'p',
+                text,
+                h('br'),
+                h(
+                    'small',
+                    { class: 'faint' },
+                    `${dateAndTime(at_ms)}, ${author} `,
+                    booking_id && link(booking_id, 'The ride'),
+                ),
+            ),
+        );
+    });
+    const add = async () => {
+        /** @type {{ bookings: { booking_id: string, created_at_ms?: number, ended_at_ms?: number }[] }} */
+        const { bookings } = await get(person.join('/bookings', { limit: 20 }), { signal }).catch(() => ({
+            bookings: [],
+        }));
+        /** @type {[string, string][]} */
+        const rides = bookings.map((it) => [it.booking_id, time(it.created_at_ms ?? it.ended_at_ms ?? 0)]);
+        const done = await change({
+            title: 'Add a note?',
+            text: 'All staff can read it, and nobody can change it.',
+            button: 'Save the note',
+            fields: [
+                { name: 'text', label: 'What has happened', max: 280 },
+                { name: 'ride', label: 'Ride', optional: true, options: [['', 'None'], ...rides] },
+            ],
+            run: async ({ text = '', ride }, key) =>
+                void (await request('POST', person.join('/notes'), {
+                    body: { text, booking_id: ride || null },
+                    key,
+                })),
+        });
+        if (done) await again();
+    };
+    return card('Notes', list, h('button', { type: 'button', onclick: add }, 'Add a note'));
+}
