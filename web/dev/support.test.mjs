@@ -76,6 +76,8 @@ beforeEach(() => {
 });
 
 const PAYMENT = {
+    rider_id: 'rdr_1',
+    booking_id: 'bkg_1',
     payment_id: 'pay_1',
     trip_id: 'trp_1',
     status: 'PAID',
@@ -111,7 +113,7 @@ test('a typed amount is exact, or refused', () => {
 test('an operator refunds a part, and learns the result', async () => {
     const refund = refundOf(PAYMENT, 'Ada');
     assert.equal(refund.fields[0].value, '10.00');
-    responses = [{ status: 'REFUNDED' }, { status: 'PROCESSING' }, { status: 'REFUSED' }];
+    responses = [{ status: 'REFUNDED' }, {}, { status: 'PROCESSING' }, {}, { status: 'REFUSED' }];
     const run = (amount) => refund.run({ amount, reason: 'detour' }, 'key');
     assert.equal(await run('2.5'), 'The refund of €2.50 is done.');
     assert.equal(await run('2.5'), 'The refund of €2.50 is under way.');
@@ -119,7 +121,14 @@ test('an operator refunds a part, and learns the result', async () => {
     await assert.rejects(run('2.555'), /such as 10.00/);
     const body = { amount_minor: 250, reason: 'detour' };
     const request = { path: '/v1/payments/pay_1/refunds', method: 'POST', key: 'key', body };
-    assert.deepEqual(requests, [request, request, request]);
+    const text = 'The refund of €2.50: detour';
+    const note = {
+        path: '/v1/riders/rdr_1/notes',
+        method: 'POST',
+        key: 'key-note',
+        body: { text, booking_id: 'bkg_1' },
+    };
+    assert.deepEqual(requests, [request, note, request, note, request]);
 });
 
 test('a charge to the driver that fails is tried again without a second refund', async () => {
@@ -127,7 +136,9 @@ test('a charge to the driver that fails is tried again without a second refund',
     const refund = refundOf({ ...PAYMENT, card: null }, 'Ada', trip);
     const succeeds = fetch;
     globalThis.fetch = async (path, options) =>
-        path.endsWith('refunds') ? succeeds(path, options) : Response.json({ detail: 'no' }, { status: 400 });
+        path.endsWith('adjustments')
+            ? Response.json({ detail: 'no' }, { status: 400 })
+            : succeeds(path, options);
     responses = [{ status: 'REFUNDED' }];
     const values = { amount: '2.5', debit: '2', reason: 'detour' };
     await assert.rejects(refund.run(values, 'one'), /is recorded. The charge to the driver has failed: no/);
@@ -137,6 +148,7 @@ test('a charge to the driver that fails is tried again without a second refund',
         requests.map(({ path, body }) => [path.split('/').at(-1), body.amount_minor]),
         [
             ['refunds', 250],
+            ['notes', undefined],
             ['adjustments', 200],
         ],
     );
