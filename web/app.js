@@ -390,6 +390,8 @@ addEventListener('hashchange', () => {
         location.reload();
         return;
     }
+    // The open page may handle the new address itself, and stay.
+    if (!main.dispatchEvent(new Event('leave', { cancelable: true }))) return;
     void route();
     // Screen readers continue with the new page.
     main.focus();

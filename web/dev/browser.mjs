@@ -11,6 +11,16 @@ const SCREENSHOTS = new URL('../../target/screenshots/', import.meta.url);
 const AXE_RULES = ['wcag2a', 'wcag2aa', 'wcag21aa', 'best-practice'];
 /** The rules whose result can differ between the themes, which change only colours. */
 const AXE_COLOUR_RULES = ['color-contrast', 'link-in-text-block'];
+/**
+ * Returns the violations of the rules in the first argument. A row that `content-visibility` skips has an
+ * estimated height, so axe would measure its text against the colours of the next row.
+ */
+const RUN_AXE = `const layOutAll = new CSSStyleSheet();
+    layOutAll.replaceSync('* { content-visibility: visible !important }');
+    document.adoptedStyleSheets.push(layOutAll);
+    return axe.run(document, { runOnly: arguments[0], resultTypes: ['violations'] })
+        .then((result) => result.violations)
+        .finally(() => document.adoptedStyleSheets.pop());`;
 const FLAGS = [
     '--headless=new',
     '--no-sandbox',
@@ -331,10 +341,11 @@ export class Page {
     async violations(rules = AXE_RULES) {
         if (!(await this.run('return "axe" in window')))
             await this.run(createRequire(import.meta.url)('axe-core').source);
-        const script = 'return axe.run(document, { runOnly: arguments[0], resultTypes: ["violations"] })';
-        const violations = await this.run(`${script}.then((result) => result.violations)`, rules);
+        const violations = await this.run(RUN_AXE, rules);
         return violations.map(({ id, help, nodes }) =>
-            [`${id}: ${help}`, ...nodes.map(({ target }) => target)].join('\n    '),
+            [`${id}: ${help}`, ...nodes.map(({ target, any }) => `${target} ${any[0]?.message ?? ''}`)].join(
+                '\n    ',
+            ),
         );
     }
 

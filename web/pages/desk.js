@@ -63,11 +63,11 @@ export async function open({ main, signal, query }) {
     };
     takeCall(query);
     // A call must not open the desk anew, because the dispatcher may be typing.
-    const onhashchange = (/** @type {Event} */ event) => {
+    const onleave = (/** @type {Event} */ event) => {
         const [page, search] = location.hash.split('?');
-        if (page === '#/desk' && takeCall(new URLSearchParams(search))) event.stopImmediatePropagation();
+        if (page === '#/desk' && takeCall(new URLSearchParams(search))) event.preventDefault();
     };
-    addEventListener('hashchange', onhashchange, { capture: true, signal });
+    main.addEventListener('leave', onleave, { signal });
     desk.choose(query.get('job'));
     signal.addEventListener('abort', () => (saved = desk.form.saved()));
 }

@@ -66,7 +66,7 @@ await scenario({ nodes: 3, settings: { policy: { ...PATIENT, booking_ttl_ms: 4_0
     // The pickup is a pin on the map. The responses to the booking are lost, and it is still made only once.
     await desk.keys('Alt+n', '040 555 0144', 'Enter', 'qqqq');
     await desk.see('No place has this name.');
-    await desk.keys('Enter', 'ArrowLeft', 'Enter', 'hospital');
+    await desk.keys('ArrowDown', 'Enter', 'ArrowLeft', 'Enter', 'hospital');
     await desk.run(LOSE_RESPONSES);
     await desk.keys('Control+Enter');
     await desk.see('It may be booked.');

@@ -1,6 +1,8 @@
 // A call from a softphone, a pickup that the map lacks, and a complaint about the driver.
 
 import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
+import { eventually } from '../processes.mjs';
 import { PLACES, scenario } from '../stage.mjs';
 
 await scenario({}, async (stage) => {
@@ -17,11 +19,11 @@ await scenario({}, async (stage) => {
     await desk.see('Ada Lind', '.caller');
     await desk.keys('Enter', 'zzyzx');
     await desk.see('No place has this name.');
-    await desk.keys('Enter', 'Tab', 'hospital', 'Enter', 'Control+Enter');
-    await desk.see(/pickup/i, '.result');
+    await desk.keys('Enter', 'hospital', 'Enter', 'Control+Enter');
+    await desk.see('“zzyzx” was not found.', '.result');
     assert.deepEqual((await stage.api('GET', '/v1/bookings')).bookings, []);
-    const typed = await texts();
-    assert.equal(typed[0], 'zzyzx');
+    const typed = ['zzyzx', 'Lakeside Hospital'];
+    await eventually('the destination is found', async () => isDeepStrictEqual(await texts(), typed));
 
     await call('+358405550177');
     await desk.see('+358405550177 is calling');

@@ -85,7 +85,7 @@ await scenario({}, async (stage) => {
     await type('xyzzy');
     await page.see('No place has this name');
     assert.equal(await page.run('return field.settled()'), null);
-    await page.keys('Enter');
+    await page.keys('ArrowDown', 'Enter');
     await page.until('window.wantsPin');
     await page.clickAt('.street-map', 400, 300);
     await page.run('return field.locate(picks[0].at)');
