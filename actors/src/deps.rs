@@ -110,7 +110,8 @@ pub trait Vault: Send + Sync + 'static {
 /// [`domain::rides::fence`].
 pub trait Fencing: Send + Sync + 'static {
     /// Returns the check that a command must pass before it is proposed. The check may take the
-    /// replacement booking out of the command. `None` if the command cannot concern a stale ride.
+    /// fee and the replacement booking out of the command. `None` if the command cannot concern a
+    /// stale ride.
     fn check<'a>(&'a self, command: &'a mut Command) -> Option<BoxFuture<'a, Result<(), Refusal>>>;
 }
 

@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use domain::policy::rulebook::Rulebook;
 use domain::seeded_bugs::SeededBugs;
 use futures_util::FutureExt;
-use ledger::Pace;
+use ledger::{Pace, spans};
 use proto::random::RandomSource;
 use proto::units::Clock;
 use proto::{BookingId, NodeId, OfferId, RegionId, Scope, Slot, TripId, WallMs};
@@ -64,7 +64,9 @@ impl Env {
 
     /// Creates the id of a booking that is made now.
     pub(crate) fn booking_id(&self, slot: Slot) -> BookingId {
-        BookingId::generate(slot, self.clock.wall(), self.rng.random()).made_in(self.region)
+        // The id is also that of the dispatch's trace.
+        let random = spans::inherit_sampling(self.rng.random());
+        BookingId::generate(slot, self.clock.wall(), random).made_in(self.region)
     }
 
     /// Creates the id of a trip that begins now.

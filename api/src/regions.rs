@@ -39,8 +39,9 @@ pub struct RegionsFile {
 /// Who serves a city now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct ServedCity {
-    /// When an operator last moved the city, in milliseconds since 1970. 0 if none has. The greater
-    /// number is the newer decision.
+    /// Orders the moves of the city: the greater number is the newer decision. 0 if no operator has
+    /// moved it. It is also the time of the move in milliseconds since 1970, unless `taken_at_ms`
+    /// has another one.
     pub epoch: u64,
     /// The region that serves the city.
     pub region: u16,
@@ -84,6 +85,10 @@ pub struct Regions {
     /// region does not decide alone about its rides from before the epoch. Left out if it is empty.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fences: BTreeMap<u16, BTreeMap<u16, u64>>,
+    /// The times of moves whose epoch is not their time, by that epoch. This happens after a move
+    /// by a region whose clock was ahead. Left out if it is empty.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub taken_at_ms: BTreeMap<u64, u64>,
     /// The last drill of this region. `null` if there was none.
     pub drill: Option<Drill>,
     /// The other regions of a city that were down when this region took it. Left out in all other
@@ -109,6 +114,8 @@ api_enum! {
         Down,
         /// It refuses the probe, because the regions differ in their seal keys, files or clocks.
         Misconfigured,
+        /// It is up, but none of its URLs for phones responds to this region.
+        Unreachable,
         /// A state that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,

@@ -232,6 +232,14 @@ groups:
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomhistorydamaged
           action: Start the nodes that are down. If all run, no replica has a good copy; keep your backups, which do.
 
+      - alert: HansomWritesLost
+        expr: max by (job, region) (hansom_losses) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: The cluster may have lost writes that it had confirmed
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomwriteslost
+          action: Keep all data directories. Check the rides of that time, and then run `hansom node acknowledge-loss`.
+
       - alert: HansomReplicasDiffer
         expr: hansom_replicas_differing > 0
         labels: { severity: page }
@@ -470,6 +478,15 @@ groups:
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomregiondown
           action: Find out whether riders still reach that region. If not, run `hansom region take` here for each of its cities.
 
+      - alert: HansomRegionUnreachable
+        expr: max by (job, region, other) (hansom_region_unreachable_cities) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: Another region runs, but does not respond at its URLs for phones
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomregionunreachable
+          action: Find out whether riders still reach that region. If not, run `hansom region take --fence` here for each of its cities.
+
       - alert: HansomDrillFailed
         expr: >
           sum by (job, region) (increase(hansom_drill_trips_total{result=~"refused|unreadable|unanswered"}[2h]))
@@ -669,6 +686,15 @@ groups:
           summary: The certificate of {{ $labels.instance }} expires within two weeks
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomcertificateexpires
           action: Replace the files of the certificate and its key. The node takes them within 10 s.
+
+      - alert: HansomSettingsDiffer
+        expr: max by (job, region, setting) (hansom_settings_differ) > 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The nodes differ in {{ $labels.setting }}"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsettingsdiffer
+          action: "`hansom ring` names the nodes. Give all the same, because one may still accept an old key."
 
       - alert: HansomReloadFailed
         expr: hansom_reload_failed == 1

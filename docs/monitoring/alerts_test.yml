@@ -69,6 +69,8 @@ tests:
       - { series: 'hansom_certificate_expiry_seconds{job="hansom",instance="a"}', values: 5000000x480 }
       - { series: 'hansom_certificate_expiry_seconds{job="hansom",instance="b"}', values: 0x480 }
       - { series: 'hansom_reload_failed{job="hansom",instance="a"}', values: 0x480 }
+      # The three steps of a key rotation. Each takes ten minutes or more to reach all nodes.
+      - { series: 'hansom_settings_differ{job="hansom",instance="a",setting="auth_keys"}', values: _x300 1x40 stale _x15 1x40 stale _x15 1x66 }
       - { series: 'hansom_spans_lost_total{job="hansom",instance="a"}', values: 12x480 }
       - { series: 'process_log_lines_dropped_total{job="hansom",instance="a"}', values: 12x480 }
       - { series: 'hansom_sos_anonymous_incidents{job="hansom",instance="a"}', values: 2x480 }
@@ -150,6 +152,9 @@ tests:
       - { series: 'hansom_token_keys_age_seconds{job="hansom",instance="a"}', values: 4000x480 }
       - { series: 'hansom_certificate_expiry_seconds{job="hansom",instance="a"}', values: 1000000x480 }
       - { series: 'hansom_reload_failed{job="hansom",instance="a"}', values: 1x480 }
+      - { series: 'hansom_settings_differ{job="hansom",instance="a",setting="auth_keys"}', values: 1x480 }
+      - { series: 'hansom_losses{job="hansom",instance="a"}', values: 1x480 }
+      - { series: 'hansom_region_unreachable_cities{job="hansom",instance="a",other="3"}', values: 0x450 1x30 }
       - { series: 'hansom_spans_lost_total{job="hansom",instance="a"}', values: 0+1x480 }
       - { series: 'process_log_lines_dropped_total{job="hansom",instance="a"}', values: 0+1x480 }
       - { series: 'hansom_sos_anonymous_incidents{job="hansom",instance="a"}', values: 16x480 }
@@ -226,6 +231,9 @@ tests:
           - { labels: '{alertname="HansomRegionBehind"}', value: 1 }
           - { labels: '{alertname="HansomRegionDown"}', value: 1 }
           - { labels: '{alertname="HansomReloadFailed"}', value: 1 }
+          - { labels: '{alertname="HansomRegionUnreachable"}', value: 1 }
+          - { labels: '{alertname="HansomSettingsDiffer"}', value: 1 }
+          - { labels: '{alertname="HansomWritesLost"}', value: 1 }
           - { labels: '{alertname="HansomRequestsSlow"}', value: 1 }
           - { labels: '{alertname="HansomRestarts"}', value: 1 }
           - { labels: '{alertname="HansomActorFailures"}', value: 1 }

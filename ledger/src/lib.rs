@@ -36,6 +36,7 @@ mod packed_map;
 mod partitions;
 mod peers;
 pub mod replicated;
+pub mod spans;
 mod store;
 mod task_monitor;
 

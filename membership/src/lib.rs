@@ -83,7 +83,7 @@ pub use config::{Config, ConfigError};
 pub use cover::NearbyKey;
 pub use generation::{GenerationError, next_generation};
 pub use gossip::GOSSIP_INTERVAL;
-pub use member::Member;
+pub use member::{Fingerprints, Member};
 pub use membership::{Membership, MembershipError};
 pub use ready::NotReady;
 pub use ring::Ring;

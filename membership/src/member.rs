@@ -35,7 +35,12 @@ pub struct Member {
     pub leads: BTreeMap<GroupId, u64>,
     /// True while it is so far behind with its work that it asks the others to send less.
     pub is_overloaded: bool,
+    /// Empty for a build that does not send them.
+    pub fingerprints: Fingerprints,
 }
+
+/// Hashes of the settings and keys that must be equal on all members, by the name of the setting.
+pub type Fingerprints = BTreeMap<String, u32>;
 
 impl Member {
     /// Returns a member of weight 1 in its first generation, for tests and benchmarks.
@@ -53,6 +58,7 @@ impl Member {
             unreachable: BTreeSet::new(),
             leads: BTreeMap::new(),
             is_overloaded: false,
+            fingerprints: Fingerprints::new(),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::config::{Config, ConfigError};
 use crate::gossip::{self, GOSSIP_INTERVAL, GossipSocket};
-use crate::member::Member;
+use crate::member::{Fingerprints, Member};
 use crate::properties;
 use crate::ready::NotReady;
 use crate::ring::WEIGHT_MAX;
@@ -65,6 +65,7 @@ struct Shared {
     unreachable: ArcSwap<BTreeSet<NodeId>>,
     leads: ArcSwap<BTreeMap<GroupId, u64>>,
     is_overloaded: AtomicBool,
+    fingerprints: ArcSwap<Fingerprints>,
     /// The address for peers.
     peer: Arc<ArcSwap<SocketAddr>>,
     seeds: ArcSwap<BTreeSet<SocketAddr>>,
@@ -87,7 +88,7 @@ impl Shared {
         let weight = AtomicU32::new(view.member(view.me()).map_or(0, |me| me.weight));
         let peer = view.member(view.me()).map_or(([0; 4], 0).into(), |me| me.peer);
         let peer = Arc::new(ArcSwap::from_pointee(peer));
-        let (unreachable, leads, is_overloaded, seeds) = Default::default();
+        let (unreachable, leads, is_overloaded, fingerprints, seeds) = Default::default();
         Arc::new(Self {
             current,
             splits,
@@ -95,6 +96,7 @@ impl Shared {
             unreachable,
             leads,
             is_overloaded,
+            fingerprints,
             peer,
             seeds,
             changes,
@@ -138,6 +140,7 @@ impl Membership {
         };
         let shared = Shared::new(View::new(observer.view_parts()));
         shared.seeds.store(Arc::new(config.seeds.iter().copied().collect()));
+        shared.fingerprints.store(Arc::new(config.me.fingerprints.clone()));
         let socket =
             GossipSocket { transport: Box::new(transport), own_address: Arc::clone(&shared.peer) };
         let gossip =
@@ -205,6 +208,11 @@ impl Membership {
     /// Sets [`Member::is_overloaded`]. The others receive it with the next gossip.
     pub fn set_overloaded(&self, is_overloaded: bool) {
         self.shared.is_overloaded.store(is_overloaded, Ordering::Relaxed);
+    }
+
+    /// Sets [`Member::fingerprints`]. The others receive them with the next gossip.
+    pub fn set_fingerprints(&self, fingerprints: Fingerprints) {
+        self.shared.fingerprints.store(Arc::new(fingerprints));
     }
 
     /// Changes the address under which the other members reach this one, after its host name has
@@ -309,6 +317,7 @@ impl GossipObserver {
                     self.announce_unreachable(shared, &gossip).await;
                     self.announce_leads(shared, &gossip).await;
                     self.announce_overload(shared, &gossip).await;
+                    self.announce_fingerprints(shared, &gossip).await;
                     self.log_split_mismatches();
                     self.announce_peer(shared, &gossip).await;
                     self.contact_seeds(shared, &gossip);
@@ -409,6 +418,19 @@ impl GossipObserver {
             gossip
                 .with_chitchat(|chitchat| {
                     chitchat.self_node_state().set(properties::LEADS_KEY, &text)
+                })
+                .await;
+        }
+    }
+
+    /// Gossips the fingerprints of this member's settings if they have changed.
+    async fn announce_fingerprints(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
+        let fingerprints = shared.fingerprints.load_full();
+        if self.roster.set_fingerprints(&fingerprints) {
+            let text = properties::fingerprint_list(&fingerprints);
+            gossip
+                .with_chitchat(|chitchat| {
+                    chitchat.self_node_state().set(properties::FINGERPRINTS_KEY, &text)
                 })
                 .await;
         }

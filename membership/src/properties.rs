@@ -1,7 +1,7 @@
 //! The properties that a member gossips about itself, as text under short keys.
 
 use crate::config::NAME_LEN_MAX;
-use crate::member::Member;
+use crate::member::{Fingerprints, Member};
 use crate::ring::WEIGHT_MAX;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +22,8 @@ pub(crate) const UNREACHABLE_KEY: &str = "unreachable";
 pub(crate) const LEADS_KEY: &str = "leads";
 /// Whether the member is overloaded. Missing until it first is, and from older builds.
 pub(crate) const OVERLOADED_KEY: &str = "overloaded";
+/// The fingerprints of its settings. Sent again after a reload. Older builds do not send it.
+pub(crate) const FINGERPRINTS_KEY: &str = "fingerprints";
 /// Present once a member has said goodbye.
 pub(crate) const LEFT_KEY: &str = "left";
 
@@ -49,6 +51,7 @@ pub(crate) fn initial_properties(me: &Member) -> Vec<(String, String)> {
         unreachable,
         leads,
         is_overloaded: _,
+        fingerprints,
     } = me;
     vec![
         (PEER_KEY.to_owned(), peer.to_string()),
@@ -60,6 +63,7 @@ pub(crate) fn initial_properties(me: &Member) -> Vec<(String, String)> {
         (SPLIT_KEY.to_owned(), split_version.to_string()),
         (UNREACHABLE_KEY.to_owned(), id_list(unreachable)),
         (LEADS_KEY.to_owned(), term_list(leads)),
+        (FINGERPRINTS_KEY.to_owned(), fingerprint_list(fingerprints)),
     ]
 }
 
@@ -71,6 +75,11 @@ pub(crate) fn id_list(ids: &BTreeSet<NodeId>) -> String {
 /// Returns groups with their terms, as in `2:7 5:1`.
 pub(crate) fn term_list(terms: &BTreeMap<GroupId, u64>) -> String {
     terms.iter().map(|(group, term)| format!("{}:{term}", group.0)).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns settings with their hashes, as in `auth_keys:9f2c sinks:0`.
+pub(crate) fn fingerprint_list(all: &Fingerprints) -> String {
+    all.iter().map(|(name, hash)| format!("{name}:{hash:x}")).collect::<Vec<_>>().join(" ")
 }
 
 /// Parses a member's properties. `None` while some are missing, or if one is invalid.
@@ -86,6 +95,10 @@ pub(crate) fn read<'a>(
         let (group, term) = pair.split_once(':')?;
         Some((GroupId(group.parse().ok()?), term.parse().ok()?))
     });
+    let fingerprints = fact(FINGERPRINTS_KEY).unwrap_or_default().split_whitespace().map(|pair| {
+        let (name, hash) = pair.split_once(':')?;
+        Some((name.to_owned(), u32::from_str_radix(hash, 16).ok()?))
+    });
     let member = Member {
         id,
         generation,
@@ -99,6 +112,7 @@ pub(crate) fn read<'a>(
         unreachable: unreachable.collect::<Option<_>>()?,
         leads: leads.collect::<Option<_>>()?,
         is_overloaded: fact(OVERLOADED_KEY) == Some("true"),
+        fingerprints: fingerprints.collect::<Option<_>>()?,
     };
     Some(GossipedMember { member, left: fact(LEFT_KEY).is_some() })
 }
@@ -123,6 +137,7 @@ mod tests {
             unreachable: [NodeId(1), NodeId(12)].into(),
             leads: [(GroupId(2), 7), (GroupId(5), 1)].into(),
             is_overloaded: false,
+            fingerprints: [("auth_keys".to_owned(), 0x9f2c), ("sinks".to_owned(), 0)].into(),
         }
     }
 

@@ -8,7 +8,7 @@
 //! * After a pause of this process no member is removed for [`PAUSE_GRACE_TICKS`], because the
 //!   silence was its own.
 
-use crate::member::Member;
+use crate::member::{Fingerprints, Member};
 use crate::properties::GossipedMember;
 use crate::ready::NotReady;
 use proto::{GroupId, NodeId};
@@ -70,6 +70,15 @@ impl Roster {
     /// Sets whether this member is overloaded. Returns false if that is unchanged.
     pub(crate) const fn set_overloaded(&mut self, is_overloaded: bool) -> bool {
         std::mem::replace(&mut self.me.is_overloaded, is_overloaded) != is_overloaded
+    }
+
+    /// Sets the fingerprints of this member's settings. Returns false if they are unchanged.
+    pub(crate) fn set_fingerprints(&mut self, fingerprints: &Fingerprints) -> bool {
+        let is_new = self.me.fingerprints != *fingerprints;
+        if is_new {
+            self.me.fingerprints = fingerprints.clone();
+        }
+        is_new
     }
 
     /// Sets this member's address for peers. Returns false if it is unchanged.

@@ -5,24 +5,30 @@ use crate::admin::cluster::ClusterInfo;
 use crate::documents::Documents;
 use crate::regions::RegionService;
 use crate::telemetry::metrics::{HttpLabels, Metrics, PathLabels};
+use crate::telemetry::stages::dispatch_link;
 use crate::telemetry::traces::otlp::{KeyValue, SERVER, Status};
 use crate::telemetry::traces::{Traces, span};
 use axum::extract::Request;
 use axum::http::HeaderValue;
 use http_server::endpoint::{Endpoint, Gate, ResponseFuture};
 use http_server::gate;
-use http_server::request_trace::RequestTrace;
+use http_server::request_trace::{RequestTrace, tags_in_path};
 use http_server::state::{CompletedRequest, Host, HttpState};
 use ledger::Ledger as _;
+use ledger::spans::SpanSink;
 use proto::code::{Code, Refusal};
-use proto::random::RandomSource;
+use proto::machine::Level;
 use proto::record::Key;
 use proto::record::logins::{Logins, Person};
+use proto::rpc::BOOKING_TAG;
 use proto::units::Clock;
-use proto::{Scope, Slot, codec};
+use proto::{BookingId, Scope, Slot, codec};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+
+/// A request that takes this long sends its span even if it is not sampled, in milliseconds.
+const SLOW_REQUEST_MS: u64 = 1_000;
 
 impl AsRef<HttpState> for App {
     fn as_ref(&self) -> &HttpState {
@@ -44,7 +50,6 @@ pub(crate) struct NodeHost {
     /// `None` without a collector.
     pub(crate) traces: Option<Arc<Traces>>,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) rng: Arc<dyn RandomSource>,
 }
 
 impl Host for NodeHost {
@@ -86,6 +91,14 @@ impl Host for NodeHost {
         texts.in_accepted_language(accepted, &format!("problem.{code}")).map(str::to_owned)
     }
 
+    fn span_sink(&self, trace: u128, is_forced: bool) -> Option<Arc<dyn SpanSink>> {
+        let traces = self.traces.as_ref()?;
+        let is_sampled = traces.samples(trace) || is_forced && traces.is_on();
+        // An older node would close the connection on a request that names a span.
+        let may_forward = || self.cluster_info.require_level(Level::THIRD).is_ok();
+        (is_sampled && may_forward()).then(|| Arc::clone(traces) as Arc<dyn SpanSink>)
+    }
+
     fn observe(&self, request: CompletedRequest<'_>) {
         self.send_span(&request);
         let CompletedRequest { method, route: path, outcome, response, .. } = request;
@@ -105,27 +118,35 @@ impl Host for NodeHost {
 }
 
 impl NodeHost {
-    /// Sends the span of a request to the collector, if there is one and the trace is sampled.
+    /// Sends the span of a request to the collector, if it is sampled, slow or has failed.
     fn send_span(&self, request: &CompletedRequest<'_>) {
-        let CompletedRequest { method, route, response, .. } = request;
-        let Some(RequestTrace { id, parent, began_us }) = request.trace else { return };
-        let Some(traces) = self.traces.as_ref().filter(|traces| traces.samples(id)) else { return };
-        let ended_us = self.clock.wall_us();
-        let mut span =
-            span(id, self.rng.random().max(1), format!("{method} {route}"), began_us, ended_us);
+        let CompletedRequest { method, route, response, tags, .. } = request;
+        let Some((traces, trace)) = self.traces.as_ref().zip(request.trace) else { return };
+        let RequestTrace { id, parent, began_us, .. } = trace;
+        let status = response.status();
+        let is_outlier = status.is_server_error() || request.took_ms >= SLOW_REQUEST_MS;
+        if !(tags.is_some() || traces.samples(id) || is_outlier && traces.admit_outlier()) {
+            return;
+        }
+        let name = format!("{method} {route}");
+        let mut span = span(id, trace.span_id(), name, began_us, self.clock.wall_us());
         span.kind = SERVER;
         span.parent_span_id = parent.map_or(Vec::new(), |parent| parent.to_be_bytes().into());
-        let status = response.status();
-        span.status = status.is_server_error().then_some(Status { code: 2 });
+        span.status = status.is_server_error().then_some(Status::ERROR);
         span.attributes = vec![
             KeyValue::text("http.request.method", *method),
             KeyValue::text("http.route", route),
             KeyValue::number("http.response.status_code", status.as_u16()),
+            KeyValue::text("hansom.outcome", request.outcome),
         ];
         let served_by = response.headers().get("x-hansom-served-by");
         if let Some(node) = served_by.and_then(|node| node.to_str().ok()) {
             span.attributes.push(KeyValue::text("hansom.served_by", node));
         }
+        let tags = tags.clone().unwrap_or_else(|| tags_in_path(request.path));
+        let booking = tags.get(BOOKING_TAG).and_then(|id| id.parse::<BookingId>().ok());
+        span.links.extend(booking.filter(|id| traces.samples(id.to_raw())).map(dispatch_link));
+        span.attributes.extend(tags.into_iter().map(|(name, id)| KeyValue::text(name, id)));
         traces.send(span);
     }
 }

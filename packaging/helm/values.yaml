@@ -5,9 +5,10 @@ image:
   tag: ""
   pullSecrets: []
 
-# The first three nodes are the seeds, so there are at least three. Drain a node before you lower
-# this.
+# The first three nodes are the seeds, so there are at least three.
 nodes: 3
+# A lower `nodes` deletes the last pods. Drain them first, and confirm it with the new number here.
+shrinkTo: 0
 
 # The Secret with the files of `hansom init`. It is mounted at /etc/hansom.
 configSecret: hansom-config
@@ -22,6 +23,22 @@ tls:
   # The key of the authority's certificate in that Secret. Empty for a public authority.
   caKey: ca.crt
 
+roads:
+  # A volume with the road file, as in { persistentVolumeClaim: { claimName: roads } }. The pods on
+  # all machines mount it at once, read-only.
+  volume: {}
+  # The path of the file in that volume, as in porto.roads.
+  file: ""
+
+archive:
+  # The archive database, as in postgresql://db.example.com/hansom_archive.
+  address: ""
+  # A Secret whose key archive.user has USER:PASSWORD. It is mounted at /etc/hansom-archive.
+  secret: ""
+
+# Moves /metrics to port 8002, where it needs no token, and adds the Service RELEASE-metrics.
+metrics: false
+
 storage:
   size: 20Gi
   # Empty for the default class.
@@ -33,6 +50,9 @@ resources:
 
 # No two nodes run in one such domain. Empty allows it, for a trial on one machine.
 spreadOver: kubernetes.io/hostname
+# Spreads the pods evenly over topology.kubernetes.io/zone, and tells each node its zone. The latter
+# needs the feature gate PodTopologyLabelsAdmission, which is on by default from Kubernetes 1.35.
+zones: false
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}

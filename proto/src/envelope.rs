@@ -63,6 +63,10 @@ pub struct Envelope {
     pub crc32c: u32,
     /// The request.
     pub payload: Bytes,
+    /// The sender's span, if the request is sampled for a trace. The frame carries it beside the
+    /// envelope. Needs feature level 3.
+    #[serde(skip)]
+    pub parent_span: Option<u64>,
 }
 
 impl Envelope {
@@ -77,7 +81,8 @@ impl Envelope {
     ) -> Result<Self, Refusal> {
         check_size(&payload)?;
         let crc32c = crc32c::crc32c(&payload);
-        Ok(Self { version: VERSION, route, hops: 0, deadline_ms, trace, subject, crc32c, payload })
+        let (version, hops, parent_span) = (VERSION, 0, None);
+        Ok(Self { version, route, hops, deadline_ms, trace, subject, crc32c, payload, parent_span })
     }
     /// Returns the payload if version, hops, size and checksum are valid.
     pub fn open(&self) -> Result<&Bytes, Refusal> {

@@ -49,6 +49,9 @@ Examples:
   Region 1 has failed, or you want to stop it: region 2 takes city 1
     hansom region take 1 --node http://127.0.0.1:8101
 
+  Region 1 runs, but phones cannot reach it: region 2 also takes its rides under way
+    hansom region take 1 --fence --node http://127.0.0.1:8101
+
   Region 1 will not return soon: region 2 gets its rides for later of the next 12 hours
     hansom region recover /var/backups/one --city 1 --seal-keys seal.json \\
         --node http://127.0.0.1:8101
@@ -93,6 +96,11 @@ enum RegionAction {
     Take {
         /// Number of the city in the regions file.
         city: u16,
+        /// Also fence the city's other regions if they respond. Use it if phones cannot reach a
+        /// region that runs. Its rides under way then go on here, and its waiting riders must book
+        /// again.
+        #[arg(long)]
+        fence: bool,
         #[command(flatten)]
         options: QueryOptions,
     },
@@ -145,11 +153,13 @@ pub(crate) async fn run_region_command(args: RegionArgs) -> ExitCode {
             let set = set(&options, &file).await;
             finish("hansom region set", &options, set, |view| status(view, now()))
         }
-        RegionAction::Take { city, options } => {
+        RegionAction::Take { city, fence, options } => {
             let path = url_path!("/v1/regions/cities/{}/take", city);
+            // Release 0.2.0 refuses the parameter.
+            let query = Vec::from_iter(fence.then_some(("fence", "true")));
             let taken: Result<Regions, _> =
-                exchange(&options.target, Method::POST, &path, &[], None).await;
-            finish("hansom region take", &options, taken, |view| takeover_message(view, city))
+                exchange(&options.target, Method::POST, &path, &query, None).await;
+            finish("hansom region take", &options, taken, |it| takeover_message(it, city, fence))
         }
         RegionAction::Recover(args) => Box::pin(rides::run(&args)).await,
         RegionAction::Drill { within_s, load, options } => {
@@ -225,33 +235,42 @@ fn result(drill: &Drill) -> String {
     }
 }
 
-/// Returns what follows after a region has taken a city, and what is left to do.
-fn takeover_message(view: &Regions, city: u16) -> String {
+/// Returns what follows after a region has taken a city, and what is left to do. `fence` is the
+/// flag of the command.
+fn takeover_message(view: &Regions, city: u16, fence: bool) -> String {
     let region = view.this;
     let epoch = view.serving.get(&city).map(|served| &served.epoch);
     let is_fenced = |other: &u16| view.fences.get(&city).and_then(|all| all.get(other)) == epoch;
-    let silent = view.silent.iter().map(|silent| {
-        if is_fenced(silent) {
-            format!(
-                "region {silent} is down, and is now fenced: when it returns, it leaves its old \
-                 rides to this region, unless it is below feature level 2\n\
-                 its rides for later wait until then; to get them sooner, see `hansom region \
-                 recover --help`"
-            )
-        } else {
-            format!(
-                "region {silent} is down, and is NOT fenced, because that needs feature level 2 \
-                 and --seal-keys\n\
-                 stop its nodes that still run; when it returns, cancel its waiting bookings"
-            )
-        }
-    });
-    let refusing = view.health.iter().filter(|(_, health)| **health == RegionHealth::Misconfigured);
-    let refusing = refusing.map(|(other, _)| {
-        format!(
-            "region {other} refuses this one, so it sends nothing and is NOT fenced; compare their \
-             --seal-keys, regions files and clocks, or stop it and take the city again"
-        )
+    let others = view.health.iter().map(|(other, health)| match (health, is_fenced(other)) {
+        (RegionHealth::Down, true) => format!(
+            "region {other} is down, and is now fenced: when it returns, it leaves its old rides \
+             to this region, unless it is below feature level 2\n\
+             its rides for later wait until then; to get them sooner, see `hansom region recover \
+             --help`"
+        ),
+        (RegionHealth::Down, false) => format!(
+            "region {other} is down, and is NOT fenced, because that needs feature level 2 and \
+             --seal-keys\n\
+             stop its nodes that still run; when it returns, cancel its waiting bookings"
+        ),
+        (RegionHealth::Misconfigured, is_fenced) => format!(
+            "region {other} refuses this one, so it sends nothing and may not learn of the move; it \
+             is {} fenced; compare their --seal-keys, regions files and clocks, or stop it and \
+             take the city again",
+            if is_fenced { "now" } else { "NOT" }
+        ),
+        (_, true) => format!(
+            "region {other} is up, and is now fenced: phones bring their rides here, and its \
+             waiting riders must book again"
+        ),
+        (_, false) if fence => format!(
+            "region {other} is up, and is NOT fenced, because that needs feature level 2 and \
+             --seal-keys"
+        ),
+        (_, false) => format!(
+            "region {other} is up, and is NOT fenced: its rides under way end there; if phones \
+             cannot reach it, repeat this command with --fence"
+        ),
     });
     let wallets = view.wallets.iter().filter_map(|wallets| {
         let currency: Currency = wallets.currency.parse().ok()?;
@@ -263,12 +282,7 @@ fn takeover_message(view: &Regions, city: u16) -> String {
         ))
     });
     let served = format!("region {region} serves city {city}");
-    std::iter::once(served)
-        .chain(wallets)
-        .chain(silent)
-        .chain(refusing)
-        .collect::<Vec<_>>()
-        .join("\n")
+    std::iter::once(served).chain(wallets).chain(others).collect::<Vec<_>>().join("\n")
 }
 
 fn status(view: &Regions, now: WallMs) -> String {
@@ -282,6 +296,7 @@ fn status(view: &Regions, now: WallMs) -> String {
             _ if *number == this => "this one",
             Some(RegionHealth::Up) => "up",
             Some(RegionHealth::Down) => "DOWN",
+            Some(RegionHealth::Unreachable) => "up, but NOT AT ITS URLS FOR APPS",
             Some(RegionHealth::Misconfigured) => "other seal keys, file or time",
             Some(RegionHealth::Unknown) | None => "",
         };
@@ -289,14 +304,14 @@ fn status(view: &Regions, now: WallMs) -> String {
         [number.to_string(), state.to_owned(), place.nodes.join(" "), phones.join(" ")]
     });
     let regions = print::list(["region", "state", "for other regions", "for apps"], regions);
+    let moved = |epoch: &u64| ago(*view.taken_at_ms.get(epoch).unwrap_or(epoch), now);
     let cities = view.cities.iter().map(|(city, list)| {
         let served = view.serving.get(city);
         let region = served.map_or_else(String::new, |served| format!("region {}", served.region));
         let taken = served.filter(|served| served.epoch > 0);
-        let taken = taken.map_or_else(String::new, |ServedCity { epoch, .. }| ago(*epoch, now));
+        let taken = taken.map_or_else(String::new, |ServedCity { epoch, .. }| moved(epoch));
         let fences = view.fences.get(city).into_iter().flatten();
-        let fences =
-            fences.map(|(region, epoch)| format!("region {region} ({})", ago(*epoch, now)));
+        let fences = fences.map(|(region, epoch)| format!("region {region} ({})", moved(epoch)));
         let fences = fences.collect::<Vec<_>>().join(", ");
         [city.to_string(), region, text(list.as_slice()), taken, fences]
     });
@@ -344,15 +359,21 @@ mod tests {
     fn an_operator_who_takes_a_city_hears_which_regions_are_fenced() {
         let serving = BTreeMap::from([(7, ServedCity { epoch: 9, region: 2 })]);
         let mut view = Regions { this: 2, serving, ..Regions::default() };
-        let text = takeover_message(&view, 7);
-        assert_eq!(text, "region 2 serves city 7");
-        view.silent = vec![1, 3];
-        view.fences = BTreeMap::from([(7, BTreeMap::from([(1, 9), (3, 4)]))]);
-        let text = takeover_message(&view, 7);
-        assert!(text.contains("\nregion 1 is down, and is now fenced"), "{text}");
-        assert!(text.contains("\nregion 3 is down, and is NOT fenced"), "{text}");
-        view.health = BTreeMap::from([(4, RegionHealth::Misconfigured)]);
-        assert!(takeover_message(&view, 7).contains("\nregion 4 refuses this one"));
+        assert_eq!(takeover_message(&view, 7, false), "region 2 serves city 7");
+        let (up, down) = (RegionHealth::Up, RegionHealth::Down);
+        view.health =
+            [(1, down), (3, down), (4, RegionHealth::Misconfigured), (5, up), (6, up)].into();
+        view.fences = BTreeMap::from([(7, BTreeMap::from([(1, 9), (3, 4), (5, 9)]))]);
+        let text = takeover_message(&view, 7, false);
+        for line in [
+            "\nregion 1 is down, and is now fenced",
+            "\nregion 3 is down, and is NOT fenced",
+            "\nregion 4 refuses this one",
+            "\nregion 5 is up, and is now fenced",
+            "\nregion 6 is up, and is NOT fenced: its rides",
+        ] {
+            assert!(text.contains(line), "{text}");
+        }
     }
 
     #[test]

@@ -117,6 +117,29 @@ async fn wait_for_takeover(region: &Cluster, to: u16) {
 }
 
 #[tokio::test]
+async fn a_forged_view_of_the_regions_moves_no_city() {
+    let regions = Regions::start().await;
+    let Regions { one, two, .. } = &regions;
+    let mut forged = two.get(1, "/v1/regions").await.expect(200).json;
+    forged["serving"]["1"] = json!({ "epoch": u64::MAX, "region": 2 });
+    forged["fences"] = json!({ "1": { "1": u64::MAX } });
+    // The attacker sits at the address of region 2, and also refuses all sealed requests.
+    let attacker = axum::Router::new()
+        .route("/v1/regions", axum::routing::get(async move || axum::Json(forged)))
+        .fallback(async || axum::http::StatusCode::BAD_REQUEST);
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let places = [one.http(1), listener.local_addr().unwrap()].map(|at| json!({ "nodes": [at] }));
+    tokio::spawn(async move { axum::serve(listener, attacker).await });
+    let file = json!({ "regions": { "1": places[0], "2": places[1] }, "cities": { "1": [1, 2] } });
+    one.request(1, "PUT /v1/regions").json(&file).send().await.expect(200);
+
+    // A take first reads the other regions.
+    let taken = regions.tool(one, &["take", "1"]).await;
+    assert_eq!((&taken["serving"]["1"]["region"], &taken["fences"]), (&json!(1), &Value::Null));
+    assert!(taken["serving"]["1"]["epoch"].as_u64() < Some(u64::MAX), "{taken}");
+}
+
+#[tokio::test]
 async fn a_city_moves_to_another_region_and_back() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;

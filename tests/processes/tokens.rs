@@ -1,5 +1,6 @@
 //! Clients with tokens. Each can do only what its role allows, at any node.
 
+use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom};
 use crate::support::tokens::{Issuer, cluster, cluster_with};
 use futures_util::future::join_all;
@@ -307,7 +308,8 @@ async fn a_socket_is_closed_when_its_token_has_run_out() {
 }
 
 #[tokio::test]
-async fn keys_are_rotated_without_a_restart() {
+async fn keys_are_rotated_without_a_restart_and_a_node_that_lags_is_named() {
+    const DIFFER: &str = "hansom_settings_differ";
     let issuer = Issuer::new();
     let cluster = cluster(&issuer).await;
     let ring = "GET /v1/cluster";
@@ -316,9 +318,23 @@ async fn keys_are_rotated_without_a_restart() {
     issuer.new_key("second");
     let new = issuer.token("operator", None);
     send(&cluster, ring, &new, |request| request).await.problem(401, "UNAUTHENTICATED");
-    for node in cluster.running() {
-        cluster.send_sighup(node);
-    }
+    let differing = async || {
+        let metrics = cluster.get(1, "/metrics").await.expect(200).text;
+        Vec::from_iter(metrics.lines().filter(|it| it.starts_with(DIFFER)).map(str::to_owned))
+    };
+    assert_eq!(differing().await, [""; 0]);
+    [1, 2].into_iter().for_each(|node| cluster.send_sighup(node));
+    eventually("the node that has missed the new key is named", async || {
+        let mut ring = hansom();
+        ring.args(["ring", "--node", &format!("http://{}", cluster.http(1))]);
+        ring.env("HANSOM_TOKEN", &old);
+        let (_, out, messages) = run(ring).await;
+        (out + &messages).contains("differ in auth_keys: n1, n2 against n3").then_some(())
+    })
+    .await;
+    assert_eq!(differing().await, [format!("{DIFFER}{{setting=\"auth_keys\"}} 1")]);
+    cluster.send_sighup(3);
+    eventually("all agree", async || differing().await.is_empty().then_some(())).await;
     for node in cluster.running() {
         for token in [&old, &new] {
             eventually(&format!("node {node} takes both"), async || {

@@ -145,12 +145,12 @@ async fn a_request_is_a_part_of_the_clients_trace_and_a_position_is_none() {
     let read = read.send().await.expect(200);
     assert_eq!(read.header("x-trace-id"), format!("{trace:032x}"));
     let spans = eventually("the collector has the request", async || {
-        Some(collector.spans(trace)).filter(|spans| !spans.is_empty())
+        Some(collector.spans(trace)).filter(|spans| spans.iter().any(|(_, it)| it.name != "serve"))
     })
     .await;
-    let names: Vec<&str> = spans.iter().map(|(_, span)| &*span.name).collect();
-    assert_eq!(names, ["GET /v1/drivers/{id}"]);
-    let (_, span) = &spans[0];
+    let requests = spans.iter().map(|(_, span)| span).filter(|span| span.name != "serve");
+    let [span] = Vec::from_iter(requests)[..] else { panic!("{spans:?}") };
+    assert_eq!(span.name, "GET /v1/drivers/{id}");
     assert_eq!(*span.parent_span_id, 0x00f0_67aa_0ba9_02b7_u64.to_be_bytes());
     assert_eq!(text(&span.attributes, "hansom.served_by"), "n1");
 }

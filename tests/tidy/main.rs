@@ -451,7 +451,10 @@ fn no_state_belongs_to_the_process() {
                 line.trim_start().trim_start_matches("pub(crate) ").trim_start_matches("pub ");
             // The binary has one allocator for all its nodes.
             let allocator = item.starts_with("static ALLOCATOR: mimalloc::");
-            if item.starts_with("static ") && !allocator || item.starts_with("thread_local!") {
+            let is_task_local = source.contains(&format!("task_local! {{\n{line}"));
+            if item.starts_with("static ") && !allocator && !is_task_local
+                || item.starts_with("thread_local!")
+            {
                 wrong.push(format!("{path}:{number} {item}"));
             }
         }

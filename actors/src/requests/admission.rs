@@ -12,6 +12,7 @@ use crate::load_shedding::LoadShedder;
 use crate::supervisor::response_of;
 use futures_util::FutureExt;
 use ledger::BoxFuture;
+use ledger::spans;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::rpc::{ActorRequest, Context};
@@ -91,7 +92,7 @@ impl Admission {
         let this = Arc::clone(self);
         let received_at = this.env.clock.mono();
         let received_us = this.env.stage_begins();
-        self.queue.add(Box::pin(async move {
+        self.queue.add(Box::pin(spans::within(spans::current(), async move {
             let waited_ms = this.env.clock.mono().since(received_at);
             if response.is_closed() || waited_ms > u64::from(context.deadline_ms) {
                 this.env.counters.stale.add(1);
@@ -102,7 +103,7 @@ impl Admission {
             }
             let _caller_gone = response.send(this.handlers.serve(request, received_us).await);
             drop((permit, booking_permit));
-        }));
+        })));
         let this = Arc::clone(self);
         self.threads.spawn(async move {
             let newest_first = this.shedder.overload().is_far_behind();

@@ -28,7 +28,7 @@ use crate::{driver, payments};
 use domain::matching::dispatch::WIDEST_RADIUS_M;
 use domain::rides::trip::StepInitiator;
 use follow::Followers;
-use ledger::Reach;
+use ledger::{Reach, spans};
 use people_search::Scans;
 use phone_backup::PhoneBackups;
 use proto::code::{Code, Refusal};
@@ -37,9 +37,10 @@ use proto::record::command::{CarLocation, Command, Entity};
 use proto::record::payments::{AdjustmentKind, BalanceChange};
 use proto::record::positions::cell::Demand;
 use proto::record::{Initiator, Key};
-use proto::rpc::{Accept, ActorRequest, Rpc, Submit};
+use proto::rpc::{Accept, ActorRequest, Rpc, Submit, ride_tags};
 use proto::{DriverId, RiderId};
 use reports::Reports;
+use std::any::Any;
 use std::sync::Arc;
 
 /// Routes each request to the actor or service that handles it.
@@ -69,9 +70,14 @@ pub(crate) struct Handlers {
 macro_rules! respond {
     ($request:ident; $($name:ident($rpc:ident) => $response:expr,)+) => {
         match $request {
-            $(ActorRequest::$name($rpc) => $rpc.responder().encode($response),)+
+            $(ActorRequest::$name($rpc) => $rpc.responder().encode(tagged($response)),)+
         }
     };
+}
+
+/// Gives the spans of a sampled request the ids of the ride in its response.
+fn tagged<T: Any>(response: Result<T, Refusal>) -> Result<T, Refusal> {
+    response.inspect(|it| spans::tag(|| ride_tags(it)))
 }
 
 fn initiator(by: Initiator, driver: Option<DriverId>, rider: Option<RiderId>) -> StepInitiator {

@@ -8,7 +8,7 @@ use super::{Actor, ActorStats, Children, Supervisor};
 use crate::counters::Counter;
 use crate::retry::BACKOFF_MIN_MS;
 use context::{Adapter, Envelope};
-use ledger::Partitions;
+use ledger::{Partitions, spans};
 use parking_lot::RwLock;
 use proto::backoff::Backoff;
 use proto::code::{Code, Refusal};
@@ -79,7 +79,7 @@ struct Mail {
 impl<A: Actor> Entry<A> {
     fn send(&self, message: A::Message) -> bool {
         self.mail.requests.fetch_add(1, Ordering::AcqRel);
-        self.actor.cast(Envelope::Request(message)).is_ok()
+        self.actor.cast(Envelope::Request(message, spans::current())).is_ok()
     }
 
     fn wake(&self, on_repair: &OnRepair) {

@@ -138,6 +138,7 @@ impl Reconciler {
     async fn resync(&self, commands: &mut Receiver<AppliedCommand>) {
         // On another thread, a wake may have started an actor just after the end of its term.
         self.supervisor.stop_partitions(&self.store.partitions, |group| !self.leads(group));
+        self.trips.remove_where(|trip| !self.leads(self.store.partitions.group(trip.slot())));
         let mut running = self.running_actors();
         let recovered = self.terms.lock().recovered.clone();
         for group in self.store.partitions.groups().filter(|group| recovered.contains_key(group)) {

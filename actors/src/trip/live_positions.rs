@@ -9,7 +9,6 @@ use super::Trips;
 use domain::pricing::meter::CLOCK_AHEAD_MAX_MS;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use proto::code::Code;
 use proto::record::command::Command;
 use proto::record::rides::trail::{LivePosition, TrailPoint};
 use proto::record::{Trip, TripState};
@@ -128,10 +127,7 @@ impl Trips {
     async fn commit_positions(&self, seen: &[(TripId, LivePosition)]) {
         for seen in seen.chunks(POSITIONS_PER_COMMAND_MAX) {
             let stored = self.store.commit(None, Command::Sighted { seen: seen.to_vec() }).await;
-            if matches!(&stored, Err(refusal) if refusal.code == Code::NotOwner) {
-                // The next leader recovers these trips. If that is this node, they are added again.
-                self.live.remove_where(|trip| seen.iter().any(|(lost, _)| *lost == trip));
-            } else if stored.is_err() {
+            if stored.is_err() {
                 self.live.forget_pings(seen.iter().map(|(trip, _)| *trip));
             }
         }

@@ -218,9 +218,11 @@ api_enum! {
         HealthUnknown,
         /// History on a node is damaged, or a replica has another state than its leader.
         Damage,
-        /// The cluster continued after a restore or `unsafe-recover`, and confirmed data may be
-        /// lost.
+        /// The cluster continued after a restore, an `unsafe-recover`, or the vote of a disk that
+        /// went back in time. Confirmed data may be lost.
         Lossy,
+        /// Live nodes differ in a key or a setting that must be equal on all of them.
+        SettingsDiffer,
         /// A machine's clock is over 5 s off, or the time of a node is in doubt.
         Clock,
         /// Less than 20 % of a disk is free, or a node's history is near the supported limit.

@@ -14,6 +14,9 @@ pub struct Explanation {
     /// The booking.
     #[serde(with = "text")]
     pub booking_id: BookingId,
+    /// The trace of its dispatch: 32 hex digits. A collector has it only if it was sampled.
+    #[serde(default)]
+    pub trace_id: String,
     /// The search attempts in the booking's record. They exist as long as the record.
     pub dispatch_attempts: Vec<Attempt>,
     /// The details from the nodes that searched, oldest first.

@@ -4,6 +4,9 @@
 //! bring their trips there. When the first region returns, its records still show those riders as
 //! waiting. If it acted on them, it would send second cars and charge for no-shows.
 //!
+//! The same holds for a region that runs, but that phones no longer reach, once an operator has
+//! fenced it.
+//!
 //! So each move of a city to another region has an epoch, which is a fencing token (Kleppmann,
 //! *Designing Data-Intensive Applications*, chapter 8). A region's [`Fence`] is the epoch of the
 //! last move that it missed. Its rides from before that epoch are *stale*, and [`decide`] says what
@@ -15,8 +18,12 @@ use proto::record::rides::trip::Ended;
 use proto::record::{Booking, BookingState, Reason};
 use proto::{RegionId, TripId, WallMs};
 
-/// The wall-clock time of the last takeover of a city that this region missed. It serves as the
-/// epoch: a ride is stale if the creation time in its id is earlier.
+/// How long the driver of a stale trip must have sent no position, before a trip that has not
+/// started and that no other region knows is cancelled, in milliseconds.
+pub const ABANDONED_AFTER_MS: u64 = 10 * 60 * 1_000;
+
+/// The wall-clock time of the last takeover of a city that this region missed. A ride is stale if
+/// the creation time in its id is earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fence(pub WallMs);
 
@@ -96,7 +103,7 @@ pub enum Action {
 /// How a region that is back from an outage handles an action on a stale ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Serve the request as usual, but book no replacement if the driver cancels.
+    /// Serve the request as usual, but charge no fee for a cancellation, and book no replacement.
     Serve,
     /// Change nothing, and respond with `RETRY`.
     Defer,

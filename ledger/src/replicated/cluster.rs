@@ -126,6 +126,9 @@ pub(crate) enum Change {
     SetDraining(NodeId, bool),
     /// The leader of group 0 gives a node up, or sees it again.
     SetDead(NodeId, bool),
+    /// A node has voted with a disk that went back in time. Several nodes may report the same loss.
+    /// Needs feature level 3.
+    RecordLoss,
 }
 
 impl Change {
@@ -259,6 +262,7 @@ impl Cluster {
             | Change::SetZone(..)
             | Change::Remove(_)
             | Change::AcknowledgeLoss
+            | Change::RecordLoss
             | Change::BackedUp(_)
                 if self.version == 0 =>
             {
@@ -289,6 +293,7 @@ impl Cluster {
                 self.nodes.remove(&node).ok_or(ChangeRejected::Unknown)?;
             }
             Change::AcknowledgeLoss => self.lossy = 0,
+            Change::RecordLoss => self.lossy = self.lossy.max(1),
             Change::BackedUp(at) => self.backed_up_at = Some(at),
             Change::SetStatus(node, status) => {
                 let may_leave = self.active_node_ids().count() != usize::from(self.replicas);

@@ -152,6 +152,7 @@ fn the_state_of_group_0_keeps_its_bytes() {
         Change::BackedUp(AT),
         Change::SetDraining(NODE, true),
         Change::SetDead(NODE, true),
+        Change::RecordLoss,
     ];
     check("ledger/change.hex", frozen_as(each_variant(changes), "SetStatus", "Stand"));
     let rejections = vec![
@@ -287,6 +288,7 @@ fn frames_between_ledgers_keep_their_bytes() {
         Body::Hold(77, GROUP),
         Body::Release(GROUP),
         Body::GetObject(object_id()),
+        Body::LostWrites,
     ];
     let frame = |(name, body)| (name, Frame { from: NODE, disk: DISK, stamp: STAMP, body });
     check("ledger/frame.hex", each_variant(bodies).into_iter().map(frame).collect());

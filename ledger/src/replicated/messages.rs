@@ -52,6 +52,9 @@ pub(crate) enum Body {
     Release(GroupId),
     /// Requests an object of a backup. The reply is `Object`.
     GetObject(ObjectId),
+    /// Reports that confirmed writes may be lost. The reply means nothing. Needs feature level 3.
+    /// It is sent at any level, because an older node only responds with `Malformed`.
+    LostWrites,
 }
 
 /// One Raft message between replicas of a group.

@@ -10,6 +10,7 @@
 //! | `backup` | takes a consistent snapshot across all groups, exports it, and restores it |
 //! | `offload` | reads old records from the archive database, and reports the backlog |
 //! | `rollback` | detects a disk that was replaced with an older copy |
+//! | `lost_writes` | detects and reports the confirmed writes that such a disk has cost |
 //! | `disk_monitor` | detects a disk that is slow or hangs |
 //! | `open` | opens the stores and starts the background tasks |
 //! | `peer_requests` | handles requests from the ledgers of other nodes |
@@ -50,6 +51,7 @@ mod journal;
 mod lag;
 mod leader_hints;
 mod ledger_impl;
+mod lost_writes;
 pub(crate) mod messages;
 mod node_metadata;
 pub mod offline;
@@ -84,8 +86,8 @@ pub use readiness::NotCaughtUp;
 pub use redundancy::Redundancy;
 pub use seeded_bugs::{SeededBug, SeededBugs};
 pub use settings::{
-    HistoryRetention, LedgerFailure, OpenReplicatedError, Parts, ReplicaStatus, ReplicatedCounts,
-    Retention, RolledBack, Settings, Timers, TooOld,
+    Forked, HistoryRetention, LedgerFailure, OpenReplicatedError, Parts, ReplicaStatus,
+    ReplicatedCounts, Retention, RolledBack, Settings, Timers, TooOld,
 };
 pub use shared::ClusterInfo;
 pub use state::archive::Extent;
@@ -96,6 +98,7 @@ use crate::partitions::Partitions;
 use crate::peers::Lane;
 use crate::replicated::raft::network::COMMAND_BYTES_MAX;
 use crate::replicated::shared::{LocalReplica, Shared};
+use crate::spans::Span;
 use crate::store::DiskId;
 use bootstrap::MemberRecord;
 use bytes::Bytes;
@@ -253,7 +256,10 @@ impl Replicated {
             let _hidden = tokio::time::timeout(wait, Box::pin(append)).await;
             return Err(Refused::Unknown);
         }
-        let committed = append.await?;
+        let span = Span::begin("commit", || ("hansom.partition", group.0.to_string()));
+        let committed = append.await;
+        span.end(if committed.is_ok() { "OK" } else { "FAILED" });
+        let committed = committed?;
         if let Some(observer) = self.0.commit_observer.get().filter(|_| group != CLUSTER_GROUP) {
             observer(&command, &committed);
         }

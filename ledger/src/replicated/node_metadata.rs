@@ -7,7 +7,7 @@ use super::journal::{Journal, JournalFailed};
 use super::rollback::PeerSyncCounts;
 use crate::store::{Batch, DiskId, MemoryDisk, Store, StoreError};
 use membership::Address;
-use proto::{NodeId, codec};
+use proto::{GroupId, NodeId, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -24,6 +24,10 @@ const JOINING_KEY: &[u8] = b"ijoining";
 const WITNESSED_KEY: &[u8] = b"iwitnessed";
 /// Present once this disk has turned out to have gone back in time, with the node that knew.
 pub(super) const ROLLED_BACK_KEY: &[u8] = b"irolledback";
+/// Present once a replica on this disk has forked, with its group; see `lost_writes`.
+pub(super) const FORKED_KEY: &[u8] = b"iforked";
+/// Present while this node knows of lost writes that group 0 has not recorded.
+const UNRECORDED_LOSS_KEY: &[u8] = b"iunrecordedloss";
 
 /// What a node stores about itself: the id of its disk, and its progress in joining a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,6 +82,19 @@ pub(crate) fn rolled_back(log: &dyn Store) -> Result<Option<NodeId>, StoreError>
     read(log, ROLLED_BACK_KEY)
 }
 
+/// Reads the group whose replica on this disk has forked, if one has.
+pub(crate) fn forked(log: &dyn Store) -> Result<Option<GroupId>, StoreError> {
+    read(log, FORKED_KEY)
+}
+
+pub(crate) fn has_unrecorded_loss(log: &dyn Store) -> Result<bool, StoreError> {
+    Ok(log.get(UNRECORDED_LOSS_KEY)?.is_some())
+}
+
+pub(crate) async fn set_unrecorded_loss(journal: &Journal, has: bool) -> Result<(), JournalFailed> {
+    set_flag(journal, UNRECORDED_LOSS_KEY, has).await
+}
+
 pub(crate) fn read_peer_sync_counts(log: &dyn Store) -> Result<PeerSyncCounts, StoreError> {
     Ok(read(log, WITNESSED_KEY)?.unwrap_or_default())
 }
@@ -105,11 +122,15 @@ pub(crate) fn is_joining(log: &dyn Store) -> Result<bool, StoreError> {
 }
 
 pub(crate) async fn set_joining(journal: &Journal, is_joining: bool) -> Result<(), JournalFailed> {
+    set_flag(journal, JOINING_KEY, is_joining).await
+}
+
+async fn set_flag(journal: &Journal, key: &[u8], is_set: bool) -> Result<(), JournalFailed> {
     let mut batch = Batch::default();
-    if is_joining {
-        batch.put(JOINING_KEY.to_vec(), codec::encode(&()));
+    if is_set {
+        batch.put(key.to_vec(), codec::encode(&()));
     } else {
-        batch.delete(JOINING_KEY.to_vec());
+        batch.delete(key.to_vec());
     }
     journal.write_through(batch).await
 }

@@ -9,12 +9,13 @@ use super::node_metadata::{self, NodeMetadata};
 use super::offload::Offload;
 use super::rollback::{PeerSyncCounts, RollbackDetector};
 use super::seeded_bugs::{SeededBug, SeededBugs};
-use super::settings::RolledBack;
+use super::settings::{Forked, RolledBack};
 use super::stats::{OldLeader, Takeovers};
 use super::workers::{PARALLEL_LOADS_MAX, Workers};
 use super::{OpenReplicatedError, Parts, Replicated, Settings};
 use crate::contract::Leadership;
 use crate::replicated::ReplicaPlacement;
+use crate::replicated::raft::fork::ForkDetector;
 use crate::replicated::raft::log::{self, GroupLog, StoredLog};
 use crate::replicated::raft::network::{PeerSender, RaftClientFactory};
 use crate::replicated::raft::reads::ReadIndexQueue;
@@ -54,6 +55,7 @@ struct StoredState {
     metadata: Option<NodeMetadata>,
     has_begun: bool,
     is_joining: bool,
+    has_unrecorded_loss: bool,
     logs: BTreeMap<GroupId, StoredLog>,
     loaded_snapshots: BTreeMap<GroupId, LoadedSnapshot>,
     snapshot_index: SnapshotIndex,
@@ -72,6 +74,9 @@ fn load_stored_state<S: Store>(
     if let Some(witness) = node_metadata::rolled_back(log)? {
         return Err(RolledBack(witness).into());
     }
+    if let Some(group) = node_metadata::forked(log)? {
+        return Err(Forked(group).into());
+    }
     let (kept, on_shelf) = snapshot_files::load(shelf, workers).map_err(|error| {
         OpenReplicatedError::Snapshot { why: error.to_string(), is_damage: error.is_damage() }
     })?;
@@ -84,6 +89,7 @@ fn load_stored_state<S: Store>(
         metadata: NodeMetadata::load(log)?,
         has_begun: node_metadata::has_started_groups(log)?,
         is_joining: node_metadata::is_joining(log)?,
+        has_unrecorded_loss: node_metadata::has_unrecorded_loss(log)?,
         logs: log::load_tails(log, &kept)?,
         loaded_snapshots: kept,
         snapshot_index: on_shelf,
@@ -184,17 +190,9 @@ impl Replicated {
         let (found, journal, snapshot_journal) =
             read_stores(log, shelf, index_store, simulated, &settings).await?;
         journal.set_pace(settings.pace.clone()).await.map_err(|_| OpenReplicatedError::Journal)?;
-        let StoredState {
-            metadata,
-            has_begun,
-            mut is_joining,
-            logs: mut tails,
-            loaded_snapshots: kept,
-            snapshot_index: shelf,
-            files,
-            writes,
-            witnessed,
-        } = found;
+        let StoredState { metadata, has_begun, mut is_joining, writes, witnessed, .. } = found;
+        let StoredState { logs: mut tails, loaded_snapshots: kept, files, .. } = found;
+        let StoredState { snapshot_index: shelf, has_unrecorded_loss, .. } = found;
         let Some(NodeMetadata { disk, member: Some((_, member)), .. }) = metadata else {
             return Err(OpenReplicatedError::NoMember);
         };
@@ -232,8 +230,9 @@ impl Replicated {
         let is_blind = settings.seeded_bugs.has(SeededBug::WipedIsKnown);
         let writes = if is_blind { u64::MAX } else { writes };
         #[expect(clippy::cast_possible_truncation, reason = "half of the seed is random too")]
+        let run = settings.seed as u32;
         let rollback =
-            RollbackDetector::new(settings.seed as u32, writes, journal.clone(), witnessed);
+            RollbackDetector::new(run, writes, journal.clone(), clock.clone(), witnessed);
         let core = Arc::new(Shared {
             deps,
             sender: PeerSender::new(node, disk, rollback, peers, monitor.clone()),
@@ -246,6 +245,8 @@ impl Replicated {
             broken_links: Mutex::default(),
             journal,
             snapshot_journal,
+            forks: ForkDetector::default(),
+            has_unrecorded_loss: watch::Sender::new(has_unrecorded_loss),
             incoming_snapshots: IncomingSnapshots::default(),
             replicas: RwLock::default(),
             replica_change_lock: Arc::default(),
@@ -298,6 +299,7 @@ impl Replicated {
         tasks.spawn(monitor.must_not_panic("feature level", self.clone().run_level_reporter()));
         tasks.spawn(monitor.must_run("clocks", self.clone().compare_clocks()));
         tasks.spawn(monitor.must_run("healing", self.clone().heal()));
+        tasks.spawn(monitor.must_run("lost writes", self.clone().record_lost_writes()));
         tasks.spawn(monitor.must_run("sweeps", self.clone().sweep()));
         let core = Arc::clone(&self.0);
         let probes =

@@ -5,6 +5,7 @@ use crate::contract::BoxFuture;
 use crate::peers::{Lane, Receive};
 use crate::replicated::messages::{Body, Frame, Kind, LedgerResponse};
 use crate::replicated::raft::receive;
+use crate::replicated::rollback::Stamp;
 use proto::units::Agreement;
 use proto::{NodeId, codec};
 use std::sync::atomic::Ordering;
@@ -20,12 +21,16 @@ impl Receive for Replicated {
                 Ok(frame) => (frame.from, self.respond(frame).await),
                 Err(_) => (NodeId::NONE, LedgerResponse::Malformed),
             };
-            codec::encode(&(self.0.sender.rollback.stamp_for(from), reply))
+            codec::encode(&(self.stamp_for(from), reply))
         })
     }
 }
 
 impl Replicated {
+    pub(crate) fn stamp_for(&self, to: NodeId) -> Stamp {
+        self.0.sender.rollback.stamp_for(to)
+    }
+
     /// Sends a request to a node, which may be this one, and returns the reply.
     pub(super) async fn request(
         &self,
@@ -44,7 +49,12 @@ impl Replicated {
         if core.knows_other_disk(from, disk) {
             return LedgerResponse::UnknownNode;
         }
-        if !core.sender.rollback.check(from, stamp)
+        // The sender may be the node whose disk went back, which is trusted with nothing else.
+        if matches!(body, Body::LostWrites) {
+            core.has_unrecorded_loss.send_replace(true);
+        }
+        if core.sender.rollback.check(from, stamp).is_err()
+            || core.forks.has_forked()
             || core.broken.borrow().is_some()
             || core.sender.is_withdrawn(&body)
         {
@@ -76,8 +86,14 @@ impl Replicated {
                     if request.kind == Kind::HandOver {
                         here.old_leader.record_handover(core.clock.mono());
                     }
-                    let (response, heard) =
-                        receive::respond(&here.replica, &here.log, &here.lags, request).await?;
+                    let (response, heard) = receive::respond(
+                        &here.replica,
+                        &here.log,
+                        &here.lags,
+                        &core.forks,
+                        request,
+                    )
+                    .await?;
                     match (heard, request.kind) {
                         (false, _) => {}
                         (true, Kind::Append) => here.record_leader_contact(core.clock.mono()),
@@ -87,7 +103,9 @@ impl Replicated {
                 });
                 LedgerResponse::Responses(futures_util::future::join_all(responses).await)
             }
-            Body::GetTime => LedgerResponse::Time(core.clock.agreement().map(Agreement::reading)),
+            Body::GetTime | Body::LostWrites => {
+                LedgerResponse::Time(core.clock.agreement().map(Agreement::reading))
+            }
             Body::GetSegment(address, segment) => {
                 let bytes = core.deps.segments.load(address, segment).await;
                 bytes.map_or(LedgerResponse::Busy, |bytes| LedgerResponse::Segment(bytes.into()))
@@ -112,7 +130,9 @@ impl Replicated {
             },
             Body::Snapshot(group, part) => match self.replica_for_data(group).await {
                 Ok(here) => LedgerResponse::Snapshot(
-                    core.incoming_snapshots.receive_part(from, &here.replica, part).await,
+                    core.incoming_snapshots
+                        .receive_part(from, &here.replica, &here.log, &core.forks, part)
+                        .await,
                 ),
                 Err(why) => LedgerResponse::Snapshot(Err(why)),
             },

@@ -1,6 +1,7 @@
 //! All code that names openraft: its types, its storage, and its messages.
 
 pub(super) mod apply;
+pub(super) mod fork;
 pub(super) mod format;
 pub(super) mod log;
 pub(super) mod network;

@@ -9,7 +9,7 @@
 
 use super::bootstrap::{ClusterId, MemberRecord};
 use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster, Recovery};
-use super::node_metadata::ROLLED_BACK_KEY;
+use super::node_metadata::{FORKED_KEY, ROLLED_BACK_KEY};
 use super::offline::{NewMachine, OfflineError, StoppedNode};
 use super::raft::log;
 use super::state::segment_files::{self, SegmentAddress, segment_key};
@@ -206,6 +206,7 @@ impl<S: Store> RecoveryPlan<S> {
         // One batch, so that the node belongs either to the old cluster or to the new one.
         let mut batch = metadata.to_batch();
         batch.delete(ROLLED_BACK_KEY.to_vec());
+        batch.delete(FORKED_KEY.to_vec());
         let logs = log::load(log_store)?;
         for group in self.cluster.groups() {
             let commands = commands.remove(&group).unwrap_or_default();

@@ -8,18 +8,40 @@
 //! The count rises again after such a start. So each start is a *run* with a random id, and what
 //! others know of earlier runs is compared with the count at the start.
 //!
+//! A clone of a machine remembers things that never happened here, so it would accuse healthy
+//! nodes. A witness therefore counts only if its run continues the one that is known: it began with
+//! at least the known writes, the known run has fallen silent, and it brings no accusation that the
+//! known run did not have. Any other run is *stale*. Its messages are ignored, but it gets our
+//! stamp, from which it learns of its own rollback.
+//!
+//! A clone that has run with other clones takes the real nodes for stale in turn. So a node also
+//! stops if it trusts nobody, and a majority stays stale. It keeps its disk, because it has no
+//! proof.
+//!
 //! # Not done
 //!
 //! Only a node that remembers can tell. Nodes store what they know about once a second. If all
 //! disks go back to the same moment, nobody notices: use `hansom backup` for that.
+//!
+//! A clone that has written more than its original is believed by a node that has not heard the
+//! original since its own start. If the clone has run with other clones, it can accuse that node.
 
 use super::journal::Journal;
 use parking_lot::Mutex;
-use proto::NodeId;
+use proto::units::Clock;
+use proto::{MonoMs, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::watch;
+
+/// How long a run must be silent before another one may replace it, in milliseconds. That is three
+/// heartbeats of a healthy group, and less than gossip needs to notice a crash.
+const RUN_SILENCE_MS: u64 = 500;
+/// How long a majority must stay stale before this node stops, in milliseconds. Nodes whose disks
+/// have really gone back stop much sooner, when they get its stamp.
+const STALE_MAJORITY_MS: u64 = 3_000;
 
 /// The number of writes that a node has synced, and the run in which it said so.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,25 +62,62 @@ pub(crate) struct Stamp {
     pub(super) receiver: SyncCount,
 }
 
+/// Why a message must be ignored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Untrusted {
+    #[error("this disk has gone back in time")]
+    OwnDisk,
+    #[error("the peer runs on an old copy of its disk, or beside another process with its id")]
+    StalePeer,
+}
+
+/// What is known of another node.
+#[derive(Debug, Clone, Copy, Default)]
+struct Peer {
+    known: SyncCount,
+    /// When the known run was last heard. `None` if it was not since this node's start.
+    heard_at: Option<MonoMs>,
+    /// When a stale run was first and last heard.
+    stale: Option<(MonoMs, MonoMs)>,
+}
+
+impl Peer {
+    fn stays_stale(&self) -> bool {
+        self.stale.is_some_and(|(first, last)| last.since(first) >= STALE_MAJORITY_MS)
+    }
+}
+
 /// One node's part of the protocol.
 pub(crate) struct RollbackDetector {
     run: u32,
     /// The writes on this disk at the start.
     writes_at_start: u64,
     journal: Journal,
-    others: Mutex<PeerSyncCounts>,
+    clock: Arc<dyn Clock>,
+    others: Mutex<BTreeMap<NodeId, Peer>>,
     /// The node that knew more of this disk than the disk itself.
     witness: watch::Sender<Option<NodeId>>,
+    is_majority_stale: watch::Sender<bool>,
 }
 
 impl RollbackDetector {
-    pub(crate) fn new(run: u32, began: u64, journal: Journal, others: PeerSyncCounts) -> Self {
+    pub(crate) fn new(
+        run: u32,
+        began: u64,
+        journal: Journal,
+        clock: Arc<dyn Clock>,
+        others: PeerSyncCounts,
+    ) -> Self {
+        let others =
+            others.into_iter().map(|(node, known)| (node, Peer { known, ..Peer::default() }));
         Self {
             run,
             writes_at_start: began,
             journal,
-            others: Mutex::new(others),
+            clock,
+            others: Mutex::new(others.collect()),
             witness: watch::Sender::new(None),
+            is_majority_stale: watch::Sender::new(false),
         }
     }
 
@@ -68,32 +127,47 @@ impl RollbackDetector {
 
     /// Returns the stamp of a message to a node.
     pub(crate) fn stamp_for(&self, to: NodeId) -> Stamp {
-        let receiver = self.others.lock().get(&to).copied().unwrap_or_default();
+        let receiver = self.others.lock().get(&to).map(|it| it.known).unwrap_or_default();
         Stamp { sender: self.synced(), sender_began: self.writes_at_start, receiver }
     }
 
-    /// Takes the stamp of a message. Returns false if this node must ignore the message, because
-    /// its disk has gone back.
-    pub(crate) fn check(&self, from: NodeId, stamp: Stamp) -> bool {
+    /// Takes the stamp of a message. Fails if this node must ignore the message.
+    pub(crate) fn check(&self, from: NodeId, stamp: Stamp) -> Result<(), Untrusted> {
         let Stamp { sender, sender_began, receiver } = stamp;
+        let now = self.clock.mono();
         let of_this_run = if receiver.run == self.run { self.synced().writes } else { 0 };
-        if receiver.writes > self.writes_at_start.max(of_this_run) {
+        let is_accusation = receiver.writes > self.writes_at_start.max(of_this_run);
+        let mut others = self.others.lock();
+        let Peer { known, heard_at, stale } = others.entry(from).or_default();
+        let contradicts_known_run =
+            heard_at.is_some_and(|at| is_accusation || now.since(at) < RUN_SILENCE_MS);
+        if sender.run != known.run && (sender_began < known.writes || contradicts_known_run) {
+            stale.get_or_insert((now, now)).1 = now;
+            let stale_count = others.values().filter(|it| it.stays_stale()).count();
+            if 2 * stale_count > others.len() + 1 && others.values().all(|it| it.heard_at.is_none())
+            {
+                self.is_majority_stale.send_replace(true);
+            }
+            return Err(Untrusted::StalePeer);
+        }
+        *known = SyncCount { run: sender.run, writes: sender.writes.max(known.writes) };
+        *heard_at = Some(now);
+        if is_accusation {
             self.witness.send_replace(Some(from));
         }
-        let mut others = self.others.lock();
-        let known = others.entry(from).or_default();
-        // A run that began behind what is known is an old one, or one on a disk that went back.
-        if sender.run == known.run || sender_began >= known.writes {
-            *known = SyncCount { run: sender.run, writes: sender.writes.max(known.writes) };
-        }
-        self.witness.borrow().is_none()
+        self.witness.borrow().map_or(Ok(()), |_| Err(Untrusted::OwnDisk))
     }
 
     /// Returns what is known of the nodes for which `is_listed` is true, and forgets the others.
     pub(crate) fn peer_sync_counts(&self, is_listed: impl Fn(NodeId) -> bool) -> PeerSyncCounts {
         let mut others = self.others.lock();
         others.retain(|node, _| is_listed(*node));
-        others.clone()
+        others.iter().map(|(node, peer)| (*node, peer.known)).collect()
+    }
+
+    /// Waits until this node trusts nobody, and a majority stays stale.
+    pub(crate) async fn wait_for_stale_majority(&self) {
+        drop(self.is_majority_stale.subscribe().wait_for(|it| *it).await);
     }
 
     /// Waits until this disk turns out to have gone back, and returns the node that knew.

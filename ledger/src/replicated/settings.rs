@@ -148,6 +148,8 @@ pub enum OpenReplicatedError {
     Gap(GroupId),
     #[error(transparent)]
     RolledBack(#[from] RolledBack),
+    #[error(transparent)]
+    Forked(#[from] Forked),
     /// The thread of a writer cannot be started.
     #[error("cannot start a writer thread")]
     Thread(#[source] std::io::Error),
@@ -169,7 +171,9 @@ impl OpenReplicatedError {
             Self::Store(error) => error.is_damage(),
             Self::Snapshot { is_damage, .. } => *is_damage,
             Self::Gap(_) | Self::RolledBack(_) => true,
-            Self::NoMember
+            // A damaged directory is deleted in the end, and this one has the lost writes.
+            Self::Forked(_)
+            | Self::NoMember
             | Self::Index(_)
             | Self::Thread(_)
             | Self::Journal
@@ -183,6 +187,15 @@ impl OpenReplicatedError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the data directory has gone back in time: {0} knows of later writes to it")]
 pub struct RolledBack(pub NodeId);
+
+/// The leader of this group lacks entries that this node has applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the cluster has lost confirmed writes of {0} that this node still has, because another node \
+     has voted with a disk that went back in time; keep this data directory, and see the runbook \
+     HansomWritesLost"
+)]
+pub struct Forked(pub GroupId);
 
 /// Why a ledger stopped serving.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -206,6 +219,13 @@ pub enum LedgerFailure {
     Replica(GroupId),
     #[error("{0}; restart this node, and it joins its cluster as a new one")]
     RolledBack(RolledBack),
+    #[error(transparent)]
+    Forked(Forked),
+    #[error(
+        "this data directory remembers another history than most nodes have, so this machine is \
+         probably a clone; keep it off this network, or empty the directory to add it as a new node"
+    )]
+    Cloned,
     /// A task that the ledger needs has ended.
     #[error("the task \"{0}\" has ended; the log says why; restart this node")]
     Task(&'static str),

@@ -12,6 +12,7 @@ use super::stats::{OldLeader, Takeovers};
 use crate::contract::{Leadership, Term};
 use crate::replicated::cluster::documents::{DocumentVersions, VERSIONS_KEY};
 use crate::replicated::cluster::splits::Splits;
+use crate::replicated::raft::fork::ForkDetector;
 use crate::replicated::raft::log::{GroupLog, StoredLog};
 use crate::replicated::raft::network::PeerSender;
 use crate::replicated::raft::reads::ReadIndexQueue;
@@ -94,6 +95,9 @@ pub(super) struct Shared {
     pub(super) journal: Journal,
     pub(super) snapshot_journal: Journal,
     pub(super) sender: Arc<PeerSender>,
+    pub(super) forks: ForkDetector,
+    /// True while another node has reported lost writes, and group 0 has not recorded that.
+    pub(super) has_unrecorded_loss: watch::Sender<bool>,
     pub(super) incoming_snapshots: IncomingSnapshots,
     /// What the state machine stores of all groups share.
     pub(super) deps: StoreDeps,
@@ -209,6 +213,9 @@ impl Shared {
     pub(super) fn set_leader_term(&self, group: GroupId, term: Option<Term>) {
         if self.broken.borrow().is_some() {
             return;
+        }
+        if term.is_some() {
+            self.forks.note_vote();
         }
         self.leadership.send_if_modified(|leads| match term {
             Some(term) => leads.insert(group, term) != Some(term),

@@ -250,11 +250,22 @@ impl Cluster {
 
     /// Starts a node on its disks. A node without disks joins, and must get this id.
     pub(super) async fn start(&mut self, node: NodeId) -> Result<(), OpenReplicatedError> {
-        self.starts += 1;
         if !self.disks.contains_key(&node) {
             assert_eq!(self.admit(node, DiskId(node.0.into())).await?, node);
         }
-        let disks = self.disks[&node].clone();
+        let ledger = self.open(node, self.disks[&node].clone()).await?;
+        self.board.0.lock().up.insert(node, ledger.clone());
+        self.up.insert(node, ledger);
+        Ok(())
+    }
+
+    /// Starts a node on any disks. It can call the others, but nobody calls it.
+    pub(super) async fn open(
+        &mut self,
+        node: NodeId,
+        disks: Disks,
+    ) -> Result<Replicated, OpenReplicatedError> {
+        self.starts += 1;
         let mut settings = Settings { grace_ms: 3_000, ..Settings::default() };
         settings.zone = self.zones.get(&node).cloned().unwrap_or_default();
         settings.seeded_bugs = self.seeded_bugs;
@@ -276,10 +287,7 @@ impl Cluster {
             live_nodes: Arc::new(move || board.living(node)),
             new_machine: Arc::new(machine),
         };
-        let ledger = Replicated::open(settings, parts).await?;
-        self.board.0.lock().up.insert(node, ledger.clone());
-        self.up.insert(node, ledger);
-        Ok(())
+        Replicated::open(settings, parts).await
     }
 
     /// Crashes a machine. Of the writes that were not synced, the first `kept` survive.

@@ -34,7 +34,8 @@ fn left(cluster: &Cluster) -> Option<(NodeId, GroupId)> {
 async fn counts(cluster: &Cluster, on: NodeId, group: GroupId, requested: NodeId) -> Option<bool> {
     let disk = DiskId(on.0.into());
     let body = Body::IsMember(group);
-    let frame = codec::encode(&Frame { from: on, disk, stamp: Stamp::default(), body });
+    let stamp = cluster.up[&on].stamp_for(requested);
+    let frame = codec::encode(&Frame { from: on, disk, stamp, body });
     let reply = cluster.up[&requested].receive(frame).await;
     let reply = codec::decode::<(Stamp, LedgerResponse)>(&reply).unwrap().1;
     assert!(matches!(reply, LedgerResponse::IsMember(_) | LedgerResponse::Busy), "{reply:?}");

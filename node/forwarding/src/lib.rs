@@ -25,3 +25,5 @@ pub mod net;
 pub mod peer;
 pub mod random;
 pub mod router;
+
+pub use ledger::spans;

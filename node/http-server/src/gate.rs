@@ -9,15 +9,16 @@ use super::extractors::{REQUEST_TIMEOUT_MS, parse_path_id};
 use super::principal::{Principal, unauthenticated};
 use super::problem::Problem;
 use super::proxies::client_address;
-use super::request_trace::Untraced;
+use super::request_trace::{RequestTrace, Sampled, Untraced, tags_in_path};
 use super::state::HttpState;
 use super::{devices, guard, subprotocol};
-use crate::auth::{TokenError, Verifier};
+use crate::auth::{Identity, TokenError, Verifier};
 use axum::RequestExt as _;
 use axum::extract::{MatchedPath, RawPathParams, Request};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use forwarding::net::connections::ConnectionPermit;
+use forwarding::spans::{self, Root};
 use proto::code::{Code, Refusal};
 use proto::record::Key;
 use proto::record::people::party::Party;
@@ -78,6 +79,7 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
     let scope = sender.scope();
     let tenant = || http.host.tenant_name(scope);
     let mut audit = http.audit.begin(access, &sender, &request, tenant);
+    let root = if access.untraced { None } else { sample(http, identity, &request) };
     let served = async {
         let principal = authorize(sender, roles, tenancy, http.tenancy, &mut request).await?;
         if access.unlimited {
@@ -111,7 +113,8 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
         }
         Ok::<_, Problem>(endpoint.run(request, state).await)
     };
-    let mut response = served.await.into_response();
+    let mut response =
+        spans::within(root.as_ref().map(Root::context), served).await.into_response();
     if let Some(audit) = &mut audit {
         response = Box::pin(audit.note_response(response)).await;
         if audit.may_lack_rider() {
@@ -121,7 +124,22 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
     }
     // The middleware needs the caller's identity for the metrics of app versions.
     response.extensions_mut().insert(identity);
+    if let Some(root) = root {
+        response.extensions_mut().insert(Sampled(root.tags()));
+    }
     Ok(response)
+}
+
+/// Begins the inner spans of a request, if it is sampled.
+fn sample(http: &HttpState, caller: Identity, request: &Request) -> Option<Root> {
+    let trace = request.extensions().get::<RequestTrace>()?;
+    // The apps of riders and drivers could flood the collector. So neither their flag nor their
+    // choice of an id decides.
+    let sink = match caller.party() {
+        Some(_) if trace.is_id_from_client => http.host.span_sink(trace.span_id().into(), false),
+        party => http.host.span_sink(trace.id, trace.is_wanted && party.is_none()),
+    }?;
+    Some(Root::new(sink, trace.id, trace.span_id(), tags_in_path(request.uri().path())))
 }
 
 /// The gate of the emergency service. That service starts before the rest of the node, and has its

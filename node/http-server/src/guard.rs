@@ -9,7 +9,7 @@ use super::state::{CompletedRequest, HttpState};
 use crate::auth::Identity;
 use crate::extractors::read_limited;
 use crate::problem::format_trace_id;
-use crate::request_trace::{RequestTrace, Trace, Untraced};
+use crate::request_trace::{RequestTrace, Sampled, Trace, Untraced};
 use actors::{ReadPermit, Runtime};
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
@@ -45,6 +45,8 @@ pub async fn common_middleware(
     let traced = RequestTrace::begin(&*http.rng, &*http.clock, request.headers());
     let trace = traced.id;
     request.extensions_mut().insert(Trace(trace));
+    request.extensions_mut().insert(traced);
+    let uri = request.uri().clone();
     let version = request.headers().get(APP_VERSION).cloned();
     let languages = request.headers().get(header::ACCEPT_LANGUAGE).cloned();
 
@@ -61,6 +63,7 @@ pub async fn common_middleware(
 
     let caller = response.extensions().get::<Identity>().copied();
     let has_span = response.extensions().get::<Untraced>().is_none();
+    let tags = response.extensions_mut().remove().map(|Sampled(tags)| tags);
     let mut outcome = "OK";
     if let Some(mut problem) = response.extensions_mut().remove::<Problem>() {
         outcome = problem.refusal.code.as_str();
@@ -83,6 +86,8 @@ pub async fn common_middleware(
         outcome,
         took_ms: http.clock.mono().since(started),
         trace: has_span.then_some(traced),
+        tags,
+        path: uri.path(),
         caller,
         app_version: version,
         response: &response,

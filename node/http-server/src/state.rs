@@ -10,6 +10,7 @@ use crate::auth::{Identity, Verifier};
 use axum::http::HeaderValue;
 use axum::response::Response;
 use forwarding::router::NodeRouter;
+use forwarding::spans::{SpanSink, Tags};
 use proto::code::{Code, Refusal};
 use proto::quota::FairPool;
 use proto::random::RandomSource;
@@ -67,6 +68,9 @@ pub trait Host: Send + Sync {
     /// Translates the meaning of a code for a header `Accept-Language`. `None` if there is no
     /// translation.
     fn error_title(&self, accepted: Option<&HeaderValue>, code: Code) -> Option<String>;
+    /// Returns where the inner spans of a request go. `None` if its trace is not sampled.
+    /// `is_forced` samples it, whatever its id.
+    fn span_sink(&self, trace: u128, is_forced: bool) -> Option<Arc<dyn SpanSink>>;
     /// Records a request in the metrics and traces.
     fn observe(&self, request: CompletedRequest<'_>);
 }
@@ -83,6 +87,9 @@ pub struct CompletedRequest<'a> {
     pub took_ms: u64,
     /// `None` for an endpoint whose requests get no span.
     pub trace: Option<RequestTrace>,
+    /// The tags of its inner spans. `None` if it has none, because it was not sampled.
+    pub tags: Option<Tags>,
+    pub path: &'a str,
     /// `None` without a valid token.
     pub caller: Option<Identity>,
     /// The header `X-App-Version`.

@@ -32,9 +32,9 @@ access!(healthz: public, untraced);
     security(()),
 )]
 pub(crate) async fn healthz(State(app): State<App>) -> String {
-    match app.cluster_info.ledger.watch_cluster_info().borrow().cluster.lossy {
+    match app.cluster_info.ledger.losses() {
         0 => "alive\n".to_owned(),
-        times => format!("alive\nlossy: continued {times} times without a majority of disks\n"),
+        times => format!("alive\nlossy: confirmed writes may have been lost {times} times\n"),
     }
 }
 

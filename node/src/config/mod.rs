@@ -7,6 +7,7 @@ mod archive;
 mod args;
 mod cluster_keys;
 mod environment;
+pub(crate) mod fingerprints;
 pub(crate) mod limits;
 pub(crate) mod log;
 mod map;

@@ -75,6 +75,12 @@ impl Collector {
     pub(crate) const fn samples(&self, trace: u128) -> bool {
         trace & ((1 << RANDOM_BITS) - 1) < self.sample_threshold
     }
+
+    /// Returns random bits with which a trace id is sampled, unless the share is 0.
+    pub(crate) fn make_sampled(&self, random: u64) -> u64 {
+        let threshold = u64::try_from(self.sample_threshold).unwrap_or(u64::MAX);
+        random.checked_rem(threshold).unwrap_or(random)
+    }
 }
 
 #[cfg(test)]

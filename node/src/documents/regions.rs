@@ -4,7 +4,8 @@
 //! The first region of a city's list serves it until an operator moves it. The epoch of a move is
 //! its time, and greater than all known ones. If two regions differ, the greater pair of epoch and
 //! region wins. So the last move wins, also if its region was down during the ones before. A new
-//! order in the file moves no city.
+//! order in the file moves no city. After a move with a clock that was ahead, epochs only count on,
+//! and the times of those moves are stored beside them.
 //!
 //! A move also [fences](domain::rides::fence) the regions that are down. While the file lists a
 //! city, its moves and fences only grow, and merge by their maximum. So any node may learn them
@@ -14,11 +15,13 @@ use api::{RegionPlace, Regions, RegionsFile, ServedCity};
 use domain::rides::fence::Fence;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
-use proto::{RegionId, WallMs};
+use proto::{RegionId, TripId, WallMs};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// How far the time of a move may be ahead before it counts as wrong, in milliseconds.
+pub(crate) const CLOCK_SKEW_MAX_MS: u64 = 60_000;
 /// Maximum number of regions. Each one reads all others every few seconds.
 const REGIONS_MAX: usize = 64;
 /// Maximum number of addresses in a list of a region.
@@ -95,6 +98,10 @@ pub(crate) struct RegionTable {
     /// refuses the field, so it is left out while it is empty.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     fences: BTreeMap<u16, BTreeMap<u16, u64>>,
+    /// The times of the moves whose epoch is later than their time, by that epoch. Release 0.2.0
+    /// refuses the field, so it is left out while it is empty. Needs feature level 3.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    taken_at_ms: BTreeMap<u64, u64>,
     /// The round after the last move of a city.
     #[serde(default)]
     round: Option<DrillRound>,
@@ -214,18 +221,21 @@ impl RegionTable {
         let served = RegionId::new(self.served_by(city.0)?.region)?;
         (served != own).then_some(served)
     }
-    /// Returns the epoch of a city's last move, or 0.
-    pub(crate) fn epoch(&self, city: CityId) -> u64 {
-        self.moved.get(&city.0).map_or(0, |served| served.epoch)
+    fn time_of(&self, epoch: u64) -> WallMs {
+        WallMs(self.taken_at_ms.get(&epoch).copied().unwrap_or(epoch))
+    }
+    /// Returns when an operator last moved a city, or 0.
+    pub(crate) fn moved_at(&self, city: CityId) -> WallMs {
+        self.time_of(self.moved.get(&city.0).map_or(0, |served| served.epoch))
     }
     /// Returns when an operator last moved any city, or 0.
     pub(crate) fn last_move(&self) -> WallMs {
-        WallMs(self.moved.values().map(|served| served.epoch).max().unwrap_or(0))
+        self.moved.values().map(|served| self.time_of(served.epoch)).max().unwrap_or(WallMs(0))
     }
     /// Returns the cities that an operator has moved within the last two hours. Their rides and
     /// drivers may be in several regions.
     pub(crate) fn recently_moved(&self, now: WallMs) -> BTreeSet<CityId> {
-        let is_new = |served: &ServedCity| now.since(WallMs(served.epoch)) < MOVE_TRANSITION_MS;
+        let is_new = |it: &ServedCity| now.since(self.time_of(it.epoch)) < MOVE_TRANSITION_MS;
         let moved = self.moved.iter().filter(|(_, served)| is_new(served));
         moved.map(|(city, _)| CityId(*city)).collect()
     }
@@ -243,7 +253,10 @@ impl RegionTable {
 
     /// Returns the fence of a region for a city. `None` if it has missed no move.
     pub(crate) fn fence(&self, region: RegionId, city: CityId) -> Option<Fence> {
-        self.fences.get(&city.0)?.get(&region.get()).map(|epoch| Fence(WallMs(*epoch)))
+        self.fence_epoch(region, city).map(|epoch| Fence(self.time_of(epoch)))
+    }
+    fn fence_epoch(&self, region: RegionId, city: CityId) -> Option<u64> {
+        self.fences.get(&city.0)?.get(&region.get()).copied()
     }
     /// Returns the newest fence of a region for any city.
     pub(crate) fn newest_fence(&self, region: RegionId) -> Option<Fence> {
@@ -252,7 +265,21 @@ impl RegionTable {
     /// Returns true if `region` knows more about a city's stale rides than `other`, because only
     /// `other` is fenced, or was fenced later. No two regions outrank each other.
     pub(crate) fn outranks(&self, region: RegionId, other: RegionId, city: CityId) -> bool {
-        self.fence(region, city) < self.fence(other, city)
+        self.fence_epoch(region, city) < self.fence_epoch(other, city)
+    }
+    /// Returns true if a trip in `other` is stale, so that `region` may take it over from its
+    /// driver's phone. `other` then asks `region` before each step of that trip.
+    pub(crate) fn may_take_trip(
+        &self,
+        region: RegionId,
+        other: RegionId,
+        city: CityId,
+        trip: TripId,
+        now: WallMs,
+    ) -> bool {
+        // A region ignores a fence in the future.
+        self.outranks(region, other, city)
+            && self.fence(other, city).is_some_and(|it| it.0 <= now && it.covers_trip(trip))
     }
     /// Returns the region that has replaced this one, if this one is fenced and serves no listed
     /// city.
@@ -272,10 +299,11 @@ impl RegionTable {
 
     /// Returns the regions as clients see them, without the last drill.
     pub(crate) fn view(&self, own: RegionId) -> Regions {
-        let Self { regions, cities, fences, .. } = self.clone();
+        let Self { regions, cities, fences, taken_at_ms, .. } = self.clone();
         let served = |city: &u16| Some((*city, self.served_by(*city)?));
         let serving = cities.keys().filter_map(served).collect();
-        Regions { this: own.get(), regions, cities, serving, fences, ..Regions::default() }
+        let this = own.get();
+        Regions { this, regions, cities, serving, fences, taken_at_ms, ..Regions::default() }
     }
 
     /// Sets the regions file. All cities stay where they are, if the file allows it. Otherwise two
@@ -291,6 +319,7 @@ impl RegionTable {
         self.fences.retain(|city, _| cities.contains_key(city));
         self.regions = regions;
         self.cities = cities;
+        self.drop_unused_times();
     }
 
     /// Lets this region serve a city from now on, and fences the regions in `down`. The leaders
@@ -314,8 +343,27 @@ impl RegionTable {
         let epoch = known.saturating_add(1).max(now.0);
         self.moved.insert(city, ServedCity { epoch, region: own.get() });
         down.iter().for_each(|region| self.raise_fence(city, region.get(), epoch));
+        self.taken_at_ms.extend((epoch != now.0).then_some((epoch, now.0)));
+        // A fence in the future would cancel all searches when its time comes. It was made by now.
+        for old in self.fences.get(&city).into_iter().flat_map(BTreeMap::values) {
+            if self.time_of(*old).since(now) > CLOCK_SKEW_MAX_MS {
+                self.taken_at_ms.insert(*old, now.0);
+            }
+        }
+        self.drop_unused_times();
         self.round = Some(DrillRound { began_at: now, phones_ms: 0, load: false });
         Ok(())
+    }
+
+    fn drop_unused_times(&mut self) {
+        let fences = self.fences.values().flat_map(BTreeMap::values).copied();
+        let used: BTreeSet<u64> = self.moved.values().map(|it| it.epoch).chain(fences).collect();
+        self.taken_at_ms.retain(|epoch, _| used.contains(epoch));
+    }
+
+    /// Forgets the times beside the epochs, which nodes of release 0.2.0 would refuse.
+    pub(crate) fn drop_times(&mut self) {
+        self.taken_at_ms.clear();
     }
 
     fn raise_fence(&mut self, city: u16, region: u16, epoch: u64) {
@@ -343,6 +391,11 @@ impl RegionTable {
                 newer.insert(*city, *served);
             }
         }
+        for (epoch, at_ms) in &theirs.taken_at_ms {
+            let known = self.taken_at_ms.entry(*epoch).or_insert(*at_ms);
+            *known = (*at_ms).min(*known);
+        }
+        self.drop_unused_times();
         newer
     }
 
@@ -564,6 +617,27 @@ mod tests {
         assert_eq!(one.successor(two()), None, "it still serves city 7");
         one.set_file(RegionsFile::default());
         assert_eq!(one.newest_fence(ONE), None);
+    }
+
+    #[test]
+    fn a_move_with_a_clock_that_was_ahead_delays_no_later_fence() {
+        let (mut one, mut other, city) = (table(), table(), CityId(1));
+        other.take_over_city(two(), 1, &[ONE], NOW.plus_ms(86_400_000)).unwrap();
+        assert!(!serde_json::to_string(&other).unwrap().contains("taken_at"), "0.2.0 refuses it");
+        one.merge(&other.view(two()));
+        one.take_over_city(ONE, 1, &[two()], NOW).unwrap();
+        other.merge(&one.view(ONE));
+        assert_eq!(other.fence(two(), city), Some(Fence(NOW)));
+        assert_eq!(other.fence(ONE, city), Some(Fence(NOW)), "it would strike tomorrow");
+        assert!(other.outranks(ONE, two(), city), "the order of the takes counts");
+
+        let later = NOW.plus_ms(9);
+        other.take_over_city(two(), 1, &[ONE], later).unwrap();
+        one.merge(&public(other.view(two())));
+        assert_eq!((one.fence(ONE, city), one.moved_at(city)), (Some(Fence(later)), later));
+        assert_eq!(one.recently_moved(later.plus_ms(MOVE_TRANSITION_MS)), BTreeSet::new());
+        one.take_over_city(ONE, 1, &[two()], later).unwrap();
+        assert_eq!(one.taken_at_ms.len(), 2, "only the times of moves that still count are kept");
     }
 
     #[test]

@@ -68,6 +68,7 @@ async fn build_explanation(
     told.sort_by_key(|explanation| explanation.term);
     Ok(api::Explanation {
         booking_id: booking.id,
+        trace_id: format!("{:032x}", booking.id.to_raw()),
         dispatch_attempts: attempts(&booking),
         told: told.into_iter().map(|it| search_log(call.reader(), it)).collect::<Result<_, _>>()?,
         gone,

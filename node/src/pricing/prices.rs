@@ -150,8 +150,9 @@ pub(crate) async fn cancellation_fee(
 async fn fee_of_trip(app: &App, call: &RequestContext, id: TripId) -> Reply {
     let trip = app.router.send(GetTrip { trip: id }, call.context()).await.value()?;
     call.reader().relation(DataKind::Dispatch, trip.rider, Some(trip.driver))?;
-    let fee_minor =
+    let usual_minor =
         app.router.send(GetCancellationFee { trip: id }, call.context()).await.value()?;
+    let fee_minor = if Box::pin(app.regions.is_stale(id)).await? { 0 } else { usual_minor };
     let tariff = trip.quote.tariff;
     let since_ms = trip.transitions.first().map_or(0, |first| app.clock.wall().since(first.at));
     let reason = match (fee_minor, fare::cancellation_fee(&tariff, Initiator::Rider, since_ms)) {

@@ -10,7 +10,6 @@
 
 use super::neighbours::{Failover, RegionCallError};
 use super::phones::PhoneCopy;
-use super::poll::SHORT_POLL_TIMEOUT;
 use super::rehearsal::TRIPS_PER_REQUEST_MAX;
 use super::sealed::{Message as _, TripQuery, TripResult, TripsRequest, TripsResponse};
 use super::{RegionService, SYSTEM_AUTHOR};
@@ -45,8 +44,6 @@ pub(super) const COPY_COLLECTION_MS: u32 = 60_000;
 /// How long the nodes have for their parts, in milliseconds. Then the result is stored without the
 /// nodes that are not done.
 const COUNT_TIMEOUT_MS: u64 = 60_000;
-/// How often other regions are queried about the trips of cities that have moved.
-const RECONCILE_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of bytes of copies in a request. A node accepts 256 KiB by default.
 const REQUEST_BYTES_MAX: usize = 128 << 10;
 /// The requests to another region at the same time.
@@ -186,44 +183,6 @@ impl RegionService {
         }
     }
 
-    /// Ends the trips that have ended in another region, as long as the node runs: stale trips, and
-    /// those of cities that have moved lately. A driver who goes off duty there does not return
-    /// here. Without this, their rider could not book here before the next drill.
-    pub(crate) async fn reconcile_moved_trips(self: Arc<Self>) {
-        let mut ticks = interval(RECONCILE_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            ticks.tick().await;
-            let table = self.store.table();
-            let moving = table.recently_moved(self.clock.wall());
-            let is_fenced = table.newest_fence(self.region).is_some();
-            if moving.is_empty() && !is_fenced || !self.seal_keys.has_keys() {
-                continue;
-            }
-            let mut trips = self.active_trips().await;
-            trips.retain(|(_, city, trip)| {
-                moving.contains(city)
-                    || self.own_fence(&table, *city).is_some_and(|fence| fence.covers_trip(*trip))
-            });
-            if trips.is_empty() {
-                continue;
-            }
-            let responding = self.read_regions(SHORT_POLL_TIMEOUT).await;
-            let mut by_region: BTreeMap<RegionId, Vec<TripQuery>> = BTreeMap::new();
-            for (driver, city, trip) in trips {
-                let regions = table.fallback_regions(self.region, city).into_iter();
-                for region in regions.filter(|region| responding.contains(region)) {
-                    let named = TripQuery { driver, trip, copy: None };
-                    by_region.entry(region).or_default().push(named);
-                }
-            }
-            let told = by_region
-                .into_iter()
-                .map(|(region, all)| self.send_trips(&table, region, false, all));
-            join_all(told).await;
-        }
-    }
-
     /// Tells other regions of the trips under way in the partitions that this node leads.
     async fn report_active_trips(&self, round: DrillRound) -> DrillCounts {
         let began = self.clock.mono();
@@ -268,7 +227,7 @@ impl RegionService {
     }
 
     /// Returns the drivers with a trip in the partitions that this node leads, and their cities.
-    async fn active_trips(&self) -> Vec<(DriverId, CityId, TripId)> {
+    pub(super) async fn active_trips(&self) -> Vec<(DriverId, CityId, TripId)> {
         let Some(partitions) = self.router.partitions() else { return Vec::new() };
         let led = self.ledger.leadership().borrow().clone();
         let mut trips = Vec::new();
@@ -296,7 +255,7 @@ impl RegionService {
     /// fail, because each may wait for half a minute. Returns the number of copies from which the
     /// region could restore a trip.
     /// With `load`, the restorations also put load on that region's log.
-    async fn send_trips(
+    pub(super) async fn send_trips(
         &self,
         table: &RegionTable,
         region: RegionId,

@@ -85,6 +85,14 @@ pub(crate) async fn set_regions(
     Ok(Json(app.regions.set_file(sent.value, call.author()).await?).into_response())
 }
 
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct TakeQuery {
+    /// With `true`, the city's other regions are fenced also if they respond. Use it if phones
+    /// cannot reach a region that runs, so that its rides go on here.
+    fence: Option<bool>,
+}
+
 access!(take_city: OPERATOR, Platform, before_ready);
 /// Lets this region serve a city from now on.
 ///
@@ -99,15 +107,17 @@ access!(take_city: OPERATOR, Platform, before_ready);
     post,
     path = "/v1/regions/cities/{city_id}/take",
     tag = "regions",
-    params(("city_id" = u16, Path)),
+    params(("city_id" = u16, Path), TakeQuery),
     responses((status = 200, description = "The regions", body = Regions), openapi::Regions),
 )]
 pub(crate) async fn take_city(
     State(app): State<App>,
     call: RequestContext,
     Id(city): Id<u16>,
+    QueryParams(TakeQuery { fence }): QueryParams<TakeQuery>,
 ) -> Reply {
-    Ok(Json(app.regions.take_over_city(city, call.author()).await?).into_response())
+    let taken = app.regions.take_over_city(city, fence == Some(true), call.author()).await?;
+    Ok(Json(taken).into_response())
 }
 
 #[derive(Debug, Deserialize, IntoParams)]

@@ -70,6 +70,24 @@ fn action_of(command: &Command) -> Option<(RideId, Action)> {
     })
 }
 
+/// Takes the fee, the strike and the replacement booking out of the cancellation of a stale trip.
+/// The outage is neither the rider's fault nor the driver's, so the system cancels in their place.
+fn remove_consequences(command: &mut Command, booking: &Booking) {
+    let BookingState::Assigned { driver: own_driver, .. } = booking.state else { return };
+    let outdated = Some(Reason::Outdated);
+    if let Command::CancelBooking { by: by @ Initiator::Rider, reason, .. } = command {
+        (*by, *reason) = (Initiator::System, outdated);
+    } else if let Command::StepTrip { step, by, driver, rider, rebook, .. } = command {
+        *rebook = None;
+        let is_by_own_party = *rider == Some(booking.rider) || *driver == Some(own_driver);
+        if is_by_own_party && matches!(step, TripStep::Cancel { .. })
+            || *step == TripStep::NoShow && *driver == Some(own_driver)
+        {
+            (*by, *step) = (Initiator::System, TripStep::Cancel { reason: outdated });
+        }
+    }
+}
+
 fn deferred() -> Refusal {
     let detail = "this ride is from before an outage, and another region may have it; nothing was \
                   changed; try again. If that region stays down, an operator must take the city again";
@@ -115,8 +133,8 @@ impl RegionService {
             return Ok(());
         }
         let Some(ride) = self.stale_ride(&booking, action).await else { return Ok(()) };
-        if let Command::StepTrip { rebook, .. } = command {
-            *rebook = None;
+        if matches!(ride, StaleRide::Trip(_)) {
+            remove_consequences(command, &booking);
         }
         match fence::decide(ride, action) {
             Verdict::Serve => Ok(()),
@@ -158,6 +176,17 @@ impl RegionService {
                 ))
             }
         }
+    }
+
+    /// Returns true if a trip is under way here from before an outage. Its cancellation is free.
+    pub(crate) async fn is_stale(&self, trip: TripId) -> Result<bool, Refusal> {
+        let id = RideId::Trip(trip);
+        if !self.may_be_stale(id) {
+            return Ok(false);
+        }
+        let Some(booking) = self.current_booking(id).await? else { return Ok(false) };
+        let fence = self.own_fence(&self.store.table(), booking.requirements.city);
+        Ok(fence.is_some_and(|fence| fence.covers_trip(trip)))
     }
 
     /// Returns the booking of a ride. `None` if the ride is unknown, or is a trip that is over.
@@ -211,7 +240,7 @@ impl RegionService {
     }
 
     /// Asks the regions that outrank this one about a trip. So no two regions refer to each other.
-    async fn locate_trip(
+    pub(super) async fn locate_trip(
         &self,
         table: &RegionTable,
         city: CityId,
@@ -260,8 +289,7 @@ impl RegionService {
         let read = GetBooking { booking: own.booking };
         let city = self.router.send(read, self.context()).await.result?.requirements.city;
         Ok(matches!(own.state, TripState::InProgress | TripState::Paused)
-            && table.outranks(self.region, from, city)
-            && table.fence(from, city).is_some_and(|fence| fence.covers_trip(trip)))
+            && table.may_take_trip(self.region, from, city, trip, self.clock.wall()))
     }
 
     /// Cancels a stale search. After a failure, the next scan finds it again.

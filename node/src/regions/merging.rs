@@ -33,19 +33,38 @@ impl RegionService {
                 "is not sealed with a key that this region has; see --seal-keys",
             ));
         };
+        let cluster = self.ledger.member().cluster_id.0;
+        let number = request.number;
+        let mut response = CopiesResponse { number, cluster, ..CopiesResponse::default() };
+        // Moves must spread also while the clocks or the files differ. A replay only reads them.
+        if request.copies.is_view_request() && request.to == self.region {
+            response.set_view(&self.store.table().view(self.region));
+        } else {
+            self.serve_copies(request, &mut response).await?;
+        }
+        self.metrics.regions.count_received(COPIES_PATH, sealed.len());
+        let response = response.seal(&self.seal_keys);
+        let response =
+            response.ok_or_else(|| bad_request("this region has no seal keys any more"))?;
+        self.metrics.regions.count_sent(COPIES_PATH, response.len());
+        Ok(response)
+    }
+
+    async fn serve_copies(
+        &self,
+        request: CopiesRequest,
+        response: &mut CopiesResponse,
+    ) -> Result<(), Refusal> {
         if !request.is_for(self.region, self.clock.wall()) {
             return Err(bad_request(
                 "is for another region, or the clocks differ by over ten minutes",
             ));
         }
-        let CopiesRequest { number, from, copies, .. } = request;
+        let CopiesRequest { from, copies, .. } = request;
         let table = self.store.table();
         if table.place(from).is_none() {
             return Err(bad_request("is from a region that is not in this region's file"));
         }
-        self.metrics.regions.count_received(COPIES_PATH, sealed.len());
-        let cluster = self.ledger.member().cluster_id.0;
-        let mut response = CopiesResponse { number, cluster, ..CopiesResponse::default() };
         match copies {
             Copies::People(people) => self.merge_all(people).await?,
             Copies::Bookings(bookings) => response.adopted = self.adopt_all(bookings).await?,
@@ -57,11 +76,7 @@ impl RegionService {
                 response.documents = self.store.documents().newer_than(&known, with_staff)?;
             }
         }
-        let response = response.seal(&self.seal_keys);
-        let response =
-            response.ok_or_else(|| bad_request("this region has no seal keys any more"))?;
-        self.metrics.regions.count_sent(COPIES_PATH, response.len());
-        Ok(response)
+        Ok(())
     }
 
     async fn merge_all(&self, people: Vec<ExportedPerson>) -> Result<(), Refusal> {

@@ -148,7 +148,7 @@ impl RegionClient {
         Self { transport, rng, metrics }
     }
 
-    /// Returns the regions as another one knows them.
+    /// Returns the regions as the public endpoint of another one shows them.
     pub(super) async fn read(
         &self,
         region: RegionId,
@@ -183,10 +183,10 @@ impl RegionClient {
         place: &RegionPlace,
         keys: &SealKeys,
         request: &CopiesRequest,
+        failover: Failover,
     ) -> Result<CopiesResponse, RegionCallError> {
         let sealed = request.seal(keys).ok_or(RegionCallError::KeyMismatch)?;
-        let response =
-            self.request(place, COPIES_PATH, Some(&sealed), Failover::Sequential).await?;
+        let response = self.request(place, COPIES_PATH, Some(&sealed), failover).await?;
         let response = CopiesResponse::open(keys, &response);
         response.filter(|it| it.number == request.number).ok_or(RegionCallError::KeyMismatch)
     }

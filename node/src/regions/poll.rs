@@ -4,13 +4,17 @@
 //! without that leader would never learn that its region was replaced. So it polls for itself, as
 //! each node does at its start, and keeps the result in memory.
 
+use super::neighbours::Failover::Hedged;
 use super::neighbours::RegionCallError;
+use super::sealed::Copies;
 use super::{RegionService, SYSTEM_AUTHOR};
-use crate::documents::regions::RegionTable;
-use api::{RegionHealth, Regions, ServedCity};
+use crate::documents::regions::{CLOCK_SKEW_MAX_MS, RegionTable};
+use actors::deps::Vault as _;
+use api::{RegionHealth, RegionPlace, Regions, ServedCity};
 use futures_util::future::{join, join_all};
 use ledger::replicated::CLUSTER_GROUP;
-use proto::{RegionId, WallMs};
+use proto::RegionId;
+use proto::record::CityId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,9 +28,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) const SHORT_POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a node may have no leader of group 0 before it polls for itself, in milliseconds.
 const LEADERLESS_MAX_MS: u64 = 2_000;
-
-/// How far the clock of another region may be ahead without an error in the log, in milliseconds.
-const CLOCK_SKEW_MAX_MS: u64 = 60_000;
 
 /// The result of polling a remote region.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +55,7 @@ impl RegionService {
                 join(syncing, self.report_outages()).await;
             } else {
                 // Otherwise the page of a former leader would never end.
-                self.metrics.regions.set_down_cities([]);
+                self.metrics.regions.set_outages([]);
                 if !self.follows_group_zero() {
                     self.read_regions(POLL_INTERVAL).await;
                 }
@@ -74,11 +75,11 @@ impl RegionService {
 
     /// Exports how many cities wait for a takeover by this region.
     async fn report_outages(&self) {
-        let probes = self.probe_all(&self.other_regions()).await;
+        let health = self.health().await;
         let table = self.store.table();
-        self.metrics.regions.set_down_cities(probes.into_iter().map(|(other, probe)| {
-            let is_down = probe.health == RegionHealth::Down;
-            (other, if is_down { table.count_cities_to_take(self.region, other) } else { 0 })
+        self.metrics.regions.set_outages(table.others(self.region).map(|(other, _)| {
+            let health = health.get(&other.get()).copied().unwrap_or(RegionHealth::Unknown);
+            (other, health, table.count_cities_to_take(self.region, other))
         }));
     }
 
@@ -87,7 +88,7 @@ impl RegionService {
     pub(super) async fn read_regions(&self, within: Duration) -> BTreeSet<RegionId> {
         let table = &self.store.table();
         let reads = table.others(self.region).map(|(region, place)| async move {
-            let response = timeout(within, self.neighbours.read(region, place)).await;
+            let response = timeout(within, self.read_region(region, place)).await;
             let late = |_| Err(RegionCallError::Unreachable(format!("not within {within:?}")));
             let response = response.unwrap_or_else(late);
             self.log_poll_result(region, response.as_ref().map(|it| table.has_same_file(it)));
@@ -97,19 +98,45 @@ impl RegionService {
         join_all(reads).await.into_iter().flatten().collect()
     }
 
+    /// Returns the regions as another one knows them.
+    ///
+    /// A forged response could move a city for good, so with seal keys only the sealed channel
+    /// counts. Release 0.2.0 does not have the view there. It shows that in a sealed response, so
+    /// an attacker cannot force the fallback to the public endpoint.
+    async fn read_region(
+        &self,
+        region: RegionId,
+        place: &RegionPlace,
+    ) -> Result<Regions, RegionCallError> {
+        if self.seal_keys.has_keys() {
+            let known = self.store.documents().stamps().unwrap_or_default();
+            let request = self.copies_request(region, Copies::view_request(known));
+            let exchange = self.neighbours.exchange(place, &self.seal_keys, &request, Hedged);
+            if let Some(view) = exchange.await?.view() {
+                return view.map_err(|error| RegionCallError::Malformed(error.to_string()));
+            }
+        }
+        self.neighbours.read(region, place).await
+    }
+
     fn merge_view(&self, mut theirs: Regions) {
         if !self.can_store_fences() {
             theirs.fences.clear();
         }
+        if !self.can_store_times() {
+            theirs.taken_at_ms.clear();
+        }
         for (city, served) in self.store.documents().current().merge_regions(&theirs) {
             let ServedCity { region, epoch } = served;
             tracing::info!(city, region, epoch, "city moved to a different region");
-            if WallMs(epoch).since(self.clock.wall()) > CLOCK_SKEW_MAX_MS {
+            if self.store.table().moved_at(CityId(city)).since(self.clock.wall())
+                > CLOCK_SKEW_MAX_MS
+            {
                 tracing::error!(
                     city,
                     epoch,
-                    "a city's epoch is in the future, and its fences have no effect until then; \
-                     compare the clocks of the regions"
+                    "a city was taken at a time in the future, so its fence has no effect; correct \
+                     the clocks of the regions, and take the city again"
                 );
             }
         }

@@ -3,13 +3,18 @@
 //!
 //! A lone survivor of three nodes still answers `GET /v1/regions`. So the probe asks for the sums
 //! of the wallets, which need a majority in every partition.
+//!
+//! A second probe calls the region's URLs for phones, because its balancer, DNS or uplink can fail
+//! while the link between the regions works. It only pages. It decides no fence, because a firewall
+//! may block it although phones get through.
 
 use super::RegionService;
+use super::neighbours::Failover::Sequential;
 use super::neighbours::RegionCallError;
 use super::sealed::Copies;
 use actors::deps::Vault as _;
 use api::{RegionHealth, RegionPlace};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use proto::RegionId;
 use proto::record::pricing::fare::Currency;
@@ -39,6 +44,23 @@ pub(super) fn health_of(probes: &BTreeMap<RegionId, Probe>) -> BTreeMap<u16, Reg
 }
 
 impl RegionService {
+    /// Probes all other regions, also at their URLs for phones.
+    pub(crate) async fn health(&self) -> BTreeMap<u16, RegionHealth> {
+        let health = self.other_regions().into_iter().map(|region| async move {
+            let (probe, is_reachable) = join(self.probe(region), self.probe_phones(region)).await;
+            let is_unreachable = probe.health == RegionHealth::Up && !is_reachable;
+            (region.get(), if is_unreachable { RegionHealth::Unreachable } else { probe.health })
+        });
+        join_all(health).await.into_iter().collect()
+    }
+
+    /// Returns false if a region has URLs for phones, and does not respond at any of them.
+    async fn probe_phones(&self, region: RegionId) -> bool {
+        let urls = self.store.table().place(region).cloned().unwrap_or_default().phones;
+        let place = RegionPlace { nodes: urls, ..RegionPlace::default() };
+        place.nodes.is_empty() || self.neighbours.read(region, &place).await.is_ok()
+    }
+
     /// Probes these regions at once.
     pub(super) async fn probe_all(&self, regions: &[RegionId]) -> BTreeMap<RegionId, Probe> {
         let probes = join_all(regions.iter().map(|region| self.probe(*region))).await;
@@ -85,6 +107,7 @@ impl RegionService {
             return self.neighbours.read(region, place).await.map(|_| BTreeMap::new());
         }
         let request = self.copies_request(region, Copies::Wallets);
-        Ok(self.neighbours.exchange(place, &self.seal_keys, &request).await?.wallets)
+        let exchange = self.neighbours.exchange(place, &self.seal_keys, &request, Sequential);
+        Ok(exchange.await?.wallets)
     }
 }

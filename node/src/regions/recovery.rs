@@ -4,7 +4,7 @@
 //! The bookings are sent as the lost region would [transfer] them, and keep their ids. So neither a
 //! repeat nor the return of that region makes a second booking.
 
-use super::neighbours::{HttpTransport, RegionClient};
+use super::neighbours::{Failover, HttpTransport, RegionClient};
 use super::sealed::{BOOKINGS_PER_REQUEST_MAX, Copies, CopiesRequest};
 use super::transfers::home_of;
 use crate::documents::TENANTS;
@@ -117,7 +117,7 @@ impl Recovery {
         let others = table.others(to).map(|(region, _)| region);
         let named = others.filter(|region| from.is_none_or(|from| from == region.get()));
         // A region with an older fence was up at the last move, and has sent its rides itself.
-        let fence = Fence(WallMs(table.epoch(CityId(city))));
+        let fence = Fence(table.moved_at(CityId(city)));
         let fenced: Vec<_> =
             named.filter(|region| table.fence(*region, CityId(city)) == Some(fence)).collect();
         let from = match fenced[..] {
@@ -192,7 +192,7 @@ impl Recovery {
             let at = clock.wall();
             let copies = Copies::Bookings(bookings);
             let request = CopiesRequest { number, at, from, to, copies };
-            let response = client.exchange(&place, &keys, &request).await;
+            let response = client.exchange(&place, &keys, &request, Failover::Sequential).await;
             response.map_err(|error| RecoveryError::Send(error.to_string()))
         };
         if send(Vec::new()).await?.cluster == backup_of {

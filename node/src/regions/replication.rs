@@ -6,7 +6,7 @@
 //! beginning.
 
 use super::RegionService;
-use super::neighbours::RegionCallError;
+use super::neighbours::{Failover, RegionCallError};
 use super::sealed::{
     Copies, CopiesRequest, CopiesResponse, ExportedPerson, PEOPLE_PER_REQUEST_MAX,
 };
@@ -178,7 +178,10 @@ impl RegionService {
         }
         let place = self.store.table().place(to).cloned().unwrap_or_default();
         let request = self.copies_request(to, copies);
-        Ok(self.neighbours.exchange(&place, &self.seal_keys, &request).await?)
+        Ok(self
+            .neighbours
+            .exchange(&place, &self.seal_keys, &request, Failover::Sequential)
+            .await?)
     }
 
     pub(super) fn copies_request(&self, to: RegionId, copies: Copies) -> CopiesRequest {

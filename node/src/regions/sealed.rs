@@ -1,8 +1,9 @@
 //! What regions send each other, sealed with the keys that they share for drivers' phones. So it
 //! needs neither tokens nor TLS.
 
-use crate::documents::replication::VersionStamps;
+use crate::documents::replication::{VersionStamp, VersionStamps};
 use crate::phone_backup::SealKeys;
+use api::Regions;
 use ledger::replicated::Document;
 use proto::record::Booking;
 use proto::record::phone_backup::BackupKey;
@@ -21,6 +22,10 @@ pub(super) const PEOPLE_PER_REQUEST_MAX: usize = 128;
 /// Maximum number of bookings in a request. With its stops and notes, one has a few kilobytes at
 /// most.
 pub(super) const BOOKINGS_PER_REQUEST_MAX: usize = 32;
+
+/// The name under which a region's view of moves and fences travels among the documents. No
+/// document of this name is ever copied, so release 0.2.0 ignores the request for it.
+const VIEW_NAME: &str = "regions";
 
 fn is_recent(at: WallMs, now: WallMs) -> bool {
     now.since(at).max(at.since(now)) <= REQUEST_AGE_MAX_MS
@@ -128,6 +133,19 @@ pub(super) enum Copies {
     Wallets,
 }
 
+impl Copies {
+    /// Returns the request for another region's view. `known` keeps the response of release 0.2.0
+    /// short, because that takes it for a request for documents.
+    pub(super) fn view_request(mut known: VersionStamps) -> Self {
+        known.insert(VIEW_NAME.to_owned(), VersionStamp { at: WallMs(0), body: 0 });
+        Self::Documents(known)
+    }
+
+    pub(super) fn is_view_request(&self) -> bool {
+        matches!(self, Self::Documents(known) if known.contains_key(VIEW_NAME))
+    }
+}
+
 /// A request that keeps two regions equal. If it is replayed, it changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CopiesRequest {
@@ -157,6 +175,21 @@ pub(super) struct CopiesResponse {
     pub(super) adopted: Vec<BookingId>,
     /// What riders have in their wallets, in minor units.
     pub(super) wallets: BTreeMap<Currency, i64>,
+}
+
+impl CopiesResponse {
+    pub(super) fn set_view(&mut self, view: &Regions) {
+        let (at, body) = (WallMs(0), serde_json::to_vec(view).unwrap_or_default());
+        let (by, why) = Default::default();
+        let document = Document { version: 0, at, stamp: at, by, why, body };
+        self.documents = vec![(VIEW_NAME.to_owned(), document)];
+    }
+
+    /// Returns the response to [`Copies::view_request`]. `None` if it is from release 0.2.0.
+    pub(super) fn view(&self) -> Option<serde_json::Result<Regions>> {
+        let (_, document) = self.documents.iter().find(|(name, _)| name == VIEW_NAME)?;
+        Some(serde_json::from_slice(&document.body))
+    }
 }
 
 impl Message for CopiesRequest {
@@ -225,7 +258,6 @@ mod tests {
 
     #[test]
     fn messages_keep_their_bytes() {
-        use crate::documents::replication::VersionStamp;
         use proto::record::TripState;
         use proto::record::logins::Person;
         use samples::frozen::{check, check_one, each_variant};

@@ -10,11 +10,11 @@ use crate::documents::regions::wrong_region;
 use actors::deps::Vault as _;
 use forwarding::router::Service;
 use futures_util::future::BoxFuture;
-use proto::TripId;
 use proto::code::{Code, Refusal};
 use proto::record::phone_backup::{Backup, BackupKey, BackupOrders, KEYS_MAX};
 use proto::record::{CityId, Driver};
 use proto::rpc::{BackUp, Context, ExchangeCopies, GetDriver, GetTrip, RegionRequest, Rpc};
+use proto::{RegionId, TripId};
 use std::sync::Arc;
 
 /// Serves the requests that depend on other regions.
@@ -134,8 +134,8 @@ impl RegionServer {
     /// region that does not respond is taken as lost.
     ///
     /// # Errors
-    /// `WRONG_REGION` if another region still serves one of these trips. Otherwise it could be
-    /// ended, and paid, in both.
+    /// `WRONG_REGION` if a region that is not fenced still serves one of these trips. Otherwise it
+    /// could be ended, and paid, in both.
     async fn ended_elsewhere(
         &self,
         request: &BackUp,
@@ -154,10 +154,16 @@ impl RegionServer {
             }
             let others = self.service.other_regions();
             let results = self.service.results_in(&others, request.driver, *trip).await;
+            let (table, city) = (self.service.store.table(), self.city_from_copies(request));
+            let is_stale_in = |other: RegionId| {
+                let (own, now) = (self.service.region, self.service.clock.wall());
+                city.is_some_and(|it| table.may_take_trip(own, other, it, *trip, now))
+            };
             if results.iter().any(|(_, result)| matches!(result, TripResult::Over { .. })) {
                 ended.extend(under_way().map(|(key, _)| key.clone()));
-            } else if let Some((region, _)) =
-                results.iter().find(|(_, it)| *it == TripResult::UnderWay)
+            } else if let Some((region, _)) = results
+                .iter()
+                .find(|(other, it)| *it == TripResult::UnderWay && !is_stale_in(*other))
             {
                 let detail =
                     format!("region {region} still serves {trip}; nothing was changed here");

@@ -229,7 +229,7 @@ impl RegionService {
         if transfer::leaving_to(booking).is_some() {
             return Ok(Some(booking.clone()));
         }
-        let epoch = table.epoch(booking.requirements.city);
+        let epoch = table.moved_at(booking.requirements.city).0;
         let command = Command::BeginTransfer { booking: booking.id, to, epoch };
         let begun = self.router.submit::<Booking>(command, None, self.context()).await.result?;
         Ok(Some(begun).filter(|booking| transfer::leaving_to(booking) == Some(to)))

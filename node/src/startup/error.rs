@@ -1,7 +1,7 @@
 //! Why a node cannot start or go on.
 
 use crate::config::ConfigError;
-use forwarding::peer::discovery::{JoinError, LayoutMismatch};
+use forwarding::peer::discovery::{Duplicate, JoinError, LayoutMismatch};
 use http_server::auth::KeySetError;
 use http_server::tls::BadCertificate;
 use ledger::replicated::{LedgerFailure, OpenReplicatedError};
@@ -70,6 +70,8 @@ pub enum StartError {
     OtherCluster { stored: String, given: String },
     #[error(transparent)]
     LayoutMismatch(#[from] LayoutMismatch),
+    #[error(transparent)]
+    Duplicate(#[from] Duplicate),
     #[error("cannot join the cluster")]
     Join(#[from] JoinError),
     /// The file of the road network is not usable.
@@ -127,10 +129,14 @@ impl StartError {
                 | Self::StorageKeys(_)
                 | Self::OtherCluster { .. }
                 | Self::LayoutMismatch(_)
+                | Self::Duplicate(_)
                 | Self::Certificate(_)
                 | Self::Config(_)
                 | Self::Join(JoinError::LayoutMismatch(_))
-                | Self::LedgerFailure(LedgerFailure::Removed(_))
+                | Self::Ledger(OpenReplicatedError::Forked(_))
+                | Self::LedgerFailure(
+                    LedgerFailure::Removed(_) | LedgerFailure::Forked(_) | LedgerFailure::Cloned
+                )
         );
         if is_final { 2 } else { 1 }
     }

@@ -24,11 +24,11 @@ use forwarding::random::SeededRandom;
 use forwarding::router::NodeRouter;
 use ledger::replicated::{LastAddresses, NodeMetadata, last_addresses};
 use ledger::{DiskId, Pace, Replicated, Store, StoreError, TaskMonitor};
-use membership::{Address, Member, Membership};
+use membership::{Address, Fingerprints, Member, Membership};
 use proto::NodeId;
 use proto::machine::Level;
 use proto::units::Clock;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -44,6 +44,7 @@ pub(super) struct JoinDeps {
     pub(super) discovery: Arc<Discovery>,
     /// The address for clients that this node advertises.
     pub(super) http: SocketAddr,
+    pub(super) fingerprints: Fingerprints,
     pub(super) metrics: Arc<Metrics>,
     pub(super) sos: Arc<Sos>,
     pub(super) monitor: TaskMonitor,
@@ -104,7 +105,7 @@ async fn join_on_current_thread(
     work: Handle,
     pace: Pace,
 ) -> Result<Joined, StartError> {
-    let JoinDeps { net, clock, rng, mut stores, start, discovery, http, metrics, sos, monitor } =
+    let JoinDeps { net, clock, rng, mut stores, start, discovery, metrics, sos, monitor, .. } =
         deps;
     let (metadata, last) = read_metadata(&config, stores.log(), start.disk).await?;
     let peers = bind(&*net, config.peer, "peers").await?;
@@ -130,7 +131,10 @@ async fn join_on_current_thread(
         tracing::warn!(%peer, "peer address is unreachable from other machines; set --peer-advertised");
     }
     let (member, mut seeds) = match stored {
-        Some(member) => (member, Vec::new()),
+        Some(member) => {
+            discovery.check_not_duplicate(&member, peer, last.values().map(|(_, at)| *at)).await?;
+            (member, Vec::new())
+        }
         None => discovery.join_or_bootstrap(stores.log(), Level::KNOWN).await?,
     };
     sos.set_node(member.node);
@@ -138,18 +142,15 @@ async fn join_on_current_thread(
         last.iter().map(|(node, (_, at))| (*node, *at)).collect();
     seeds.extend(config.seeds.iter().filter_map(Address::ip).chain(last_seen.values().copied()));
     let me = Member {
-        id: member.node,
         generation: start.generation,
-        peer,
         advertised: config.peer_advertised.clone().unwrap_or(peer.into()),
-        http: config.http_advertised.clone().unwrap_or(http.into()),
+        http: config.http_advertised.clone().unwrap_or(deps.http.into()),
         zone: config.zone.clone(),
         weight: 0, // until the actors have started
         version: env!("CARGO_PKG_VERSION").to_owned(),
         split_version: config.splits.version(),
-        unreachable: BTreeSet::new(),
-        leads: BTreeMap::new(),
-        is_overloaded: false,
+        fingerprints: deps.fingerprints,
+        ..Member::at(member.node, peer)
     };
     let cluster = config.qualified_name_with_id(member.cluster_id);
     let gossip =
@@ -160,6 +161,7 @@ async fn join_on_current_thread(
         GossipTransport::new(Arc::clone(&net), Arc::clone(&identity), Arc::clone(&rng));
     services.attach_gossip(inbox);
     let membership = Membership::start(gossip, transport, Arc::clone(&clock)).await?;
+    discovery.attach_membership(member.cluster_id, &membership);
 
     let pool = {
         let _entered = work.enter();

@@ -1,8 +1,9 @@
 //! Updates the metrics whose values other parts of the node count. Runs when `/metrics` is read.
 
+use crate::config::fingerprints;
 use crate::startup::parts::NodeParts;
 use crate::startup::set_aside;
-use crate::telemetry::metrics::{KindLabels, Metrics, StoreLabels};
+use crate::telemetry::metrics::{KindLabels, Metrics, SettingLabels, StoreLabels};
 use actors::{ActorStats, Gauges, Runtime};
 use forwarding::metrics::gauge;
 use http_server::auth::Verifier;
@@ -24,6 +25,11 @@ pub(super) fn refresh(parts: &NodeParts) {
     metrics.peers_connected.set(gauge(view.members().len().saturating_sub(1 + broken_links)));
     metrics.members_live.set(gauge(view.members().len()));
     metrics.foreign_nodes.set(gauge(parts.discovery.foreign_nodes().len()));
+    metrics.settings_differ.clear();
+    for setting in fingerprints::differences(view.members()).into_keys() {
+        metrics.settings_differ.get_or_create(&SettingLabels { setting }).set(1);
+    }
+    metrics.losses.set(parts.ledger.losses().into());
     metrics.split_cells.set(gauge(view.splits().len()));
     metrics.ready.set(i64::from(parts.cluster_info().ready().is_ok()));
     metrics.provider_breaker.set(i64::from(parts.providers.is_stopped()));

@@ -289,7 +289,6 @@ impl NodeParts {
                 metrics: Arc::clone(&self.metrics),
                 traces: self.traces.clone(),
                 clock: Arc::clone(clock),
-                rng: Arc::<SeededRandom>::clone(&self.rng),
             }),
         }
     }

@@ -21,6 +21,7 @@ use http_server::auth::{KeySetError, Verifier};
 use http_server::tls::Tls;
 use ledger::StorageKeys;
 use ledger::replicated::OffloadSettings;
+use membership::{Fingerprints, Membership};
 use proto::units::Clock;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -53,6 +54,8 @@ pub(super) struct Reloadable {
     pub(super) channels: Arc<Channels>,
     pub(super) sinks: Arc<Sinks>,
     archive: Option<ConfiguredArchive>,
+    /// Those of the start.
+    pub(super) fingerprints: Fingerprints,
 }
 
 /// The archive database that the configuration had at the start. A reload changes only its address
@@ -106,6 +109,7 @@ impl Reloadable {
             channels: Arc::new(Channels::new(Arc::clone(clock))),
             sinks: Arc::new(Sinks::new(more_sinks, Arc::clone(clock))),
             archive,
+            fingerprints: config.fingerprints(&config.settings)?,
         };
         let (changes, emergencies) = parts.prepare_tables(&config.settings)?;
         changes.into_iter().for_each(|change| change());
@@ -159,12 +163,14 @@ impl Reloadable {
     }
 
     /// Reads everything again. After an error, nothing has changed.
-    fn reload(&self, args: &Args, sos: &Sos) -> Result<(), StartError> {
+    fn reload(&self, args: &Args, sos: &Sos, membership: &Membership) -> Result<(), StartError> {
         let new = args.clone().into_config()?;
         let keys = self.prepare_keys()?;
         let (tables, emergencies) = self.prepare_tables(&new.settings)?;
         let archive = ArchiveSettings::read(&new.settings)?;
+        let fingerprints = self.config.fingerprints(&new.settings)?;
         keys.into_iter().chain(tables).for_each(|change| change());
+        membership.set_fingerprints(fingerprints);
         let mut settings = self.config.settings.needs_restart(&new.settings);
         match (&self.archive, archive) {
             (Some(used), Some(ArchiveSettings { server, local_ms })) => {
@@ -188,7 +194,12 @@ impl Reloadable {
     }
 
     /// Reloads at each SIGHUP, and follows the certificate.
-    pub(super) async fn watch_for_reloads(self, mut hangups: Option<ReloadSignal>, sos: Arc<Sos>) {
+    pub(super) async fn watch_for_reloads(
+        self,
+        mut hangups: Option<ReloadSignal>,
+        sos: Arc<Sos>,
+        membership: Membership,
+    ) {
         let mut reload_failed = false;
         let mut certificate_failed = false;
         loop {
@@ -201,7 +212,7 @@ impl Reloadable {
             };
             tokio::select! {
                 Some(args) = hangup => {
-                    let reloaded = self.reload(args, &sos).inspect_err(|error| {
+                    let reloaded = self.reload(args, &sos, &membership).inspect_err(|error| {
                         tracing::error!(%error, "failed to reload configuration; keeping the previous settings and keys");
                     });
                     reload_failed = reloaded.is_err();

@@ -126,6 +126,7 @@ pub(super) async fn start(
         start,
         discovery: Arc::clone(&discovery),
         http,
+        fingerprints: files.reloadable.fingerprints.clone(),
         metrics: Arc::clone(metrics),
         sos: Arc::clone(&emergency.sos),
         monitor: monitor.clone(),
@@ -143,21 +144,26 @@ pub(super) async fn start(
     let app = emergency.app.clone();
     let (parts, mut tasks) =
         assemble(common, &files, joined, discovery, app, explanations, overrides)?;
-    if let Some(verifier) = &files.reloadable.verifier {
-        verifier.attach_tenants(Arc::clone(&parts.documents.current().tenants));
-        verifier.attach_staff(Arc::clone(&parts.documents.current().staff));
-        verifier.attach_revoked(Arc::clone(&parts.documents.current().revoked));
-    }
+    files.reloadable.verifier.iter().for_each(|verifier| attach_documents(verifier, &parts));
     let failures = parts.watch_failures(&mut tasks);
     parts.spawn_tasks(&files, &mut tasks);
     parts.open_listeners(listeners, files.reloadable.verifier.clone(), &mut tasks);
     if hangups.is_some() || files.reloadable.tls.is_some() {
-        let reloading = files.reloadable.watch_for_reloads(hangups, Arc::clone(&emergency.sos));
+        let sos = Arc::clone(&emergency.sos);
+        let reloading = files.reloadable.watch_for_reloads(hangups, sos, parts.membership.clone());
         tasks.spawn(parts.monitor.must_run("reload of files", reloading));
     }
     let node = Node { http, edge, peer, emergency, tasks, failures, parts };
     log_serving(&node, start.generation);
     Ok(node)
+}
+
+/// Lets the check of tokens follow the tenants, the staff and the revocations.
+fn attach_documents(verifier: &Verifier, parts: &NodeParts) {
+    let current = parts.documents.current();
+    verifier.attach_tenants(Arc::clone(&current.tenants));
+    verifier.attach_staff(Arc::clone(&current.staff));
+    verifier.attach_revoked(Arc::clone(&current.revoked));
 }
 
 /// What all parts of a node use.
@@ -245,6 +251,8 @@ fn assemble(
             ledger.member().node,
             config.cluster.as_str(),
             off,
+            Arc::clone(&clock),
+            rng.clone(),
             metrics.spans_lost.clone(),
         )
     });
@@ -444,6 +452,7 @@ impl NodeParts {
         }
         spawn_restarting(tasks, "explanations", &self.explanations, ExplanationStore::run);
         if let Some(traces) = &self.traces {
+            self.router.set_span_sink(traces.clone());
             spawn_restarting(tasks, "spans", traces, Traces::run);
         }
         if files.reloadable.sinks.is_used() || self.config.settings.may_have_table("sinks") {

@@ -68,6 +68,12 @@ pub struct PingResultLabels {
     pub fate: &'static str,
 }
 
+/// The label of a setting, such as `auth_keys`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct SettingLabels {
+    pub setting: String,
+}
+
 /// The label of a kind.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct KindLabels {
@@ -198,6 +204,9 @@ pub struct Metrics {
     /// Live members, including this one.
     pub members_live: Gauge,
     pub foreign_nodes: Gauge,
+    /// 1 for each setting in which live nodes differ.
+    pub settings_differ: Family<SettingLabels, Gauge>,
+    pub losses: Gauge,
     /// 1 if new clients should use this node, as `/readyz` reports.
     pub ready: Gauge,
     /// How far the wall clock is ahead of the other nodes, in seconds; negative if it is behind.
@@ -350,6 +359,16 @@ impl Default for Metrics {
                 "Live peers whose link passes its health checks",
             ),
             members_live: new(r, "members_live", "Live members"),
+            settings_differ: new(
+                r,
+                "settings_differ",
+                "1 for each key or setting in which live nodes differ",
+            ),
+            losses: new(
+                r,
+                "losses",
+                "Possible losses of confirmed writes that no operator has acknowledged",
+            ),
             foreign_nodes: new(
                 r,
                 "foreign_nodes",

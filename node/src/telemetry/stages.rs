@@ -4,10 +4,11 @@
 //! compute the id of the span that contains its own. No request between nodes carries one.
 
 use crate::telemetry::metrics::{Metrics, StageLabels};
-use crate::telemetry::traces::otlp::{KeyValue, Span};
+use crate::telemetry::traces::otlp::{KeyValue, Link, Span};
 use crate::telemetry::traces::{Traces, span};
 use actors::stages::{DispatchPart, Stage, Stages};
 use proto::BookingId;
+use proto::rpc::BOOKING_TAG;
 use proto::slot::frozen_hash;
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,6 +117,12 @@ fn id(booking: BookingId, part: DispatchPart, began_us: u64) -> u64 {
     frozen_hash(&bytes.concat()).max(1) // 0 means no span
 }
 
+/// Returns the link from a request to the dispatch of its booking.
+pub(crate) fn dispatch_link(booking: BookingId) -> Link {
+    let span_id = id(booking, DispatchPart::Dispatch, 0).to_be_bytes().into();
+    Link { trace_id: booking.to_raw().to_be_bytes().into(), span_id }
+}
+
 fn span_of(stage: Stage) -> Span {
     let Stage { booking, part, began_us, ended_us, outcome } = stage;
     let trace = booking.to_raw();
@@ -125,10 +132,9 @@ fn span_of(stage: Stage) -> Span {
         span.parent_span_id = id(booking, parent, began_us).to_be_bytes().into();
     }
     span.attributes.push(KeyValue::text("hansom.outcome", outcome));
+    // The whole dispatch is sent last, so each part has the id by which a waiting booking is found.
+    span.attributes.push(KeyValue::text(BOOKING_TAG, booking.to_string()));
     match part {
-        DispatchPart::Dispatch => {
-            span.attributes.push(KeyValue::text("hansom.booking_id", booking.to_string()));
-        }
         DispatchPart::Search { age_ms } => {
             span.attributes.push(KeyValue::number("hansom.age_ms", age_ms));
         }
@@ -141,7 +147,7 @@ fn span_of(stage: Stage) -> Span {
         | DispatchPart::Push(driver) => {
             span.attributes.push(KeyValue::text("hansom.driver_id", driver.to_string()));
         }
-        DispatchPart::Create | DispatchPart::Estimate { .. } => {}
+        DispatchPart::Dispatch | DispatchPart::Create | DispatchPart::Estimate { .. } => {}
     }
     span
 }

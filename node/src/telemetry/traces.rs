@@ -1,8 +1,10 @@
 //! Sends spans to a collector, as OpenTelemetry's protocol (OTLP) over HTTP. No work waits for it.
 //! If the collector is slow or down, spans are dropped and counted.
 //!
-//! All nodes sample by the same bits of the trace id, so a sampled trace is complete. Spans contain
-//! ids and codes, and never names, phone numbers or positions.
+//! The node that a client calls decides whether a request is sampled, and tells the others in the
+//! frames that it forwards. For a dispatch, all nodes decide by the same bits of its id. Either
+//! way, a sampled trace is complete. Spans contain ids and codes, and never names, phone numbers or
+//! positions.
 //!
 //! # Not done
 //! * The spans of the last half second before a node stops are lost.
@@ -11,6 +13,8 @@ pub mod otlp;
 
 use crate::config::Collector;
 use arc_swap::ArcSwap;
+use governor::Quota;
+use ledger::spans::{SpanData, SpanSink, Tags};
 use otlp::{
     ExportTraceServiceRequest, InstrumentationScope, KeyValue, Resource, ResourceSpans, ScopeSpans,
     Span,
@@ -18,9 +22,13 @@ use otlp::{
 use prometheus_client::metrics::counter::Counter;
 use prost::Message as _;
 use proto::NodeId;
+use proto::limiter::Limiter;
+use proto::random::RandomSource;
+use proto::units::Clock;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, redirect};
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc};
@@ -35,11 +43,13 @@ const SPANS_PER_BATCH_MAX: usize = 512;
 const QUEUED_SPANS_MAX: usize = 8_192;
 /// Timeout of a request to the collector.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of slow or failed requests a second that send a span without being sampled.
+/// During an outage, every request is one.
+const OUTLIERS_PER_SECOND: NonZeroU32 = NonZeroU32::new(10).expect("it is not zero");
 /// The switch with which operators stop all traces.
 const KILL_SWITCH: &str = "traces";
 
 /// The spans that wait for the collector.
-#[derive(Debug)]
 pub struct Traces {
     collector: Collector,
     client: Client,
@@ -47,6 +57,9 @@ pub struct Traces {
     resource: Resource,
     /// The features that an operator has turned off.
     disabled_features: Arc<ArcSwap<BTreeSet<String>>>,
+    clock: Arc<dyn Clock>,
+    rng: Arc<dyn RandomSource>,
+    outliers: Limiter<()>,
     lost: Counter,
     queue: mpsc::Sender<Span>,
     receiver: Mutex<mpsc::Receiver<Span>>,
@@ -59,6 +72,8 @@ impl Traces {
         node: NodeId,
         cluster: &str,
         disabled_features: Arc<ArcSwap<BTreeSet<String>>>,
+        clock: Arc<dyn Clock>,
+        rng: Arc<dyn RandomSource>,
         lost: Counter,
     ) -> reqwest::Result<Arc<Self>> {
         let client = Client::builder()
@@ -80,12 +95,34 @@ impl Traces {
         };
         let (queue, receiver) = mpsc::channel(QUEUED_SPANS_MAX);
         let receiver = Mutex::new(receiver);
-        Ok(Arc::new(Self { collector, client, resource, disabled_features, lost, queue, receiver }))
+        let outliers = Limiter::new(Quota::per_second(OUTLIERS_PER_SECOND), &clock);
+        Ok(Arc::new(Self {
+            collector,
+            client,
+            resource,
+            disabled_features,
+            clock,
+            rng,
+            outliers,
+            lost,
+            queue,
+            receiver,
+        }))
     }
 
     /// Returns true if the spans of this trace are sent.
     pub(crate) fn samples(&self, trace: u128) -> bool {
-        self.collector.samples(trace) && !self.disabled_features.load().contains(KILL_SWITCH)
+        self.collector.samples(trace) && self.is_on()
+    }
+
+    /// Returns false while an operator has stopped all traces.
+    pub(crate) fn is_on(&self) -> bool {
+        !self.disabled_features.load().contains(KILL_SWITCH)
+    }
+
+    /// Returns true if one more slow or failed request may send its span now.
+    pub(crate) fn admit_outlier(&self) -> bool {
+        self.is_on() && self.outliers.admit_one(&(), "").is_ok()
     }
 
     /// Queues a span. Never waits.
@@ -136,6 +173,30 @@ impl Traces {
     }
 }
 
+impl SpanSink for Traces {
+    fn now_us(&self) -> u64 {
+        self.clock.wall_us()
+    }
+
+    fn new_span_id(&self) -> u64 {
+        self.rng.random().max(1)
+    }
+
+    fn make_sampled(&self, random: u64) -> u64 {
+        self.collector.make_sampled(random)
+    }
+
+    fn export(&self, data: SpanData, tags: &Tags) {
+        let SpanData { trace, id, parent, name, attribute, outcome, began_us, ended_us } = data;
+        let mut span = span(trace, id, name.to_owned(), began_us, ended_us);
+        span.parent_span_id = parent.to_be_bytes().into();
+        let own = [attribute, ("hansom.outcome", outcome.to_owned())];
+        let attributes = own.into_iter().chain(tags.clone());
+        span.attributes = attributes.map(|(key, value)| KeyValue::text(key, value)).collect();
+        self.send(span);
+    }
+}
+
 /// Returns a span without a parent. Times are microseconds since 1970.
 pub(crate) fn span(trace: u128, id: u64, name: String, began_us: u64, ended_us: u64) -> Span {
     Span {
@@ -147,6 +208,7 @@ pub(crate) fn span(trace: u128, id: u64, name: String, began_us: u64, ended_us: 
         start_time_unix_nano: began_us.saturating_mul(1_000),
         end_time_unix_nano: ended_us.saturating_mul(1_000),
         attributes: Vec::new(),
+        links: Vec::new(),
         status: None,
     }
 }
@@ -161,9 +223,13 @@ mod tests {
         let collector = Collector::new("http://127.0.0.1:1", 1.0).unwrap();
         let off = Arc::new(ArcSwap::from_pointee(BTreeSet::new()));
         let lost = Counter::default();
+        let clock = Arc::new(proto::units::ManualClock::default());
+        let rng = Arc::new(forwarding::random::SeededRandom::from_seed(1));
         let traces =
-            Traces::new(collector, NodeId(1), "test", Arc::clone(&off), lost.clone()).unwrap();
+            Traces::new(collector, NodeId(1), "test", off.clone(), clock, rng, lost.clone());
+        let traces = traces.unwrap();
         assert!(traces.samples(u128::MAX));
+        assert_eq!((0..100).filter(|_| traces.admit_outlier()).count(), 10);
         off.store(Arc::new(BTreeSet::from([KILL_SWITCH.to_owned()])));
         assert!(!traces.samples(0), "an operator has stopped them");
 

@@ -14,7 +14,7 @@ use serde_json::Value;
 use testkit::{Client, eventually, free_address, until};
 
 /// Starts nodes, and waits until all see all.
-async fn start_all(machines: &[(Config, Disks)]) -> Vec<TestNode> {
+pub(crate) async fn start_all(machines: &[(Config, Disks)]) -> Vec<TestNode> {
     let nodes =
         join_all(machines.iter().map(|(config, disks)| start(config.clone(), disks, 1))).await;
     for node in &nodes {
@@ -32,7 +32,7 @@ async fn members(node: &Client) -> usize {
 }
 
 /// Returns true if every partition is led by its preferred leader, as far as a node knows.
-async fn leaders_are_balanced(node: &Client) -> bool {
+pub(crate) async fn leaders_are_balanced(node: &Client) -> bool {
     let view = node.get("/v1/cluster/partitions").await.json;
     let partitions = view["partitions"].as_array();
     partitions.is_some_and(|all| {
@@ -41,7 +41,7 @@ async fn leaders_are_balanced(node: &Client) -> bool {
 }
 
 /// Returns the number of the node that leads a key's partition; `None` while there is no leader.
-async fn leader_of(node: &Client, key: &str) -> Option<usize> {
+pub(crate) async fn leader_of(node: &Client, key: &str) -> Option<usize> {
     let path = format!("/v1/cluster/lookup?key={key}");
     let found = node.get(&path).await.json;
     found["owner"].as_str().map(|owner| owner[1..].parse().unwrap())

@@ -60,6 +60,7 @@ mod streams;
 mod stuck_workers;
 mod support;
 mod surge;
+mod traces;
 mod tracker;
 mod tracking;
 mod travel_times;

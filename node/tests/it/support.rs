@@ -76,6 +76,10 @@ impl Disks {
     pub(crate) fn set_stalled(&self, stands_still: bool) {
         self.log.set_stalled(stands_still);
     }
+    /// Makes each sync of the ledger's log take this long.
+    pub(crate) fn slow_down(&self, sync_takes: Duration) {
+        self.log.slow_down(sync_takes);
+    }
     /// Returns the addresses of the members that the node would use after a crash, in order of id.
     pub(crate) fn last_addresses(&self) -> Vec<SocketAddr> {
         let stored = last_addresses(&self.log.after_crash().open()).unwrap();

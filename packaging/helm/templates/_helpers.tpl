@@ -34,3 +34,18 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
 {{- end }}
+
+{{/* Refuses fewer nodes than the StatefulSet has now, unless shrinkTo confirms their number. */}}
+{{- define "hansom.confirmShrink" -}}
+{{- $nodes := int .Values.nodes }}
+{{- $confirmed := int .Values.shrinkTo }}
+{{- /* Without an API server, as in `helm template`, the lookup finds nothing. */}}
+{{- $now := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "replicas" 0 | int }}
+{{- if and (lt $nodes $now) (ne $confirmed $nodes) }}
+{{- fail (printf "this lowers nodes from %d to %d: drain the last nodes first, and confirm with --set shrinkTo=%d" $now $nodes $nodes) }}
+{{- end }}
+{{- /* --reuse-values keeps a confirmation. After a growth, it would confirm the next shrink. */}}
+{{- if and $confirmed (ne $confirmed $nodes) }}
+{{- fail (printf "shrinkTo is %d, but nodes is %d: clear it with --set shrinkTo=0" $confirmed $nodes) }}
+{{- end }}
+{{- end }}

@@ -1,5 +1,11 @@
 {{- if lt (int .Values.nodes) 3 }}{{ fail "nodes must be 3 or more" }}{{ end }}
+{{- include "hansom.confirmShrink" . }}
 {{- $name := .Release.Name }}
+{{- /* With --reuse-values, a release of the chart 0.2.0 has no defaults for newer values. */}}
+{{- $roads := .Values.roads | default dict }}
+{{- $archive := .Values.archive | default dict }}
+{{- if ne (empty $roads.volume) (empty $roads.file) }}{{ fail "set both roads.volume and roads.file" }}{{ end }}
+{{- if and $archive.secret (not $archive.address) }}{{ fail "archive.secret needs archive.address" }}{{ end }}
 {{- $domain := include "hansom.domain" . }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tls.secret) -}}
 apiVersion: apps/v1
@@ -27,9 +33,27 @@ spec:
               labelSelector:
                 matchLabels: {{- include "hansom.nodes" $ | nindent 18 }}
       {{- end }}
+      {{- if .Values.zones }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: {{- include "hansom.nodes" . | nindent 14 }}
+      {{- end }}
       containers:
         - name: node
           {{- include "hansom.container" . | nindent 10 }}
+          {{- if $archive.address }}
+          # Tables have no variables. These arguments replace those of the image.
+          args:
+            - node
+            - --config=/etc/hansom/hansom.toml
+            - {{ print "--set=archive.address=" $archive.address | quote }}
+            {{- if $archive.secret }}
+            - --set=archive.credentials.file=/etc/hansom-archive/archive.user
+            {{- end }}
+          {{- end }}
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: HANSOM_SEEDS, value: "{{ $name }}-0.{{ $domain }}:7101,{{ $name }}-1.{{ $domain }}:7101,{{ $name }}-2.{{ $domain }}:7101" }
@@ -41,10 +65,24 @@ spec:
             - { name: HANSOM_TLS_CERT, value: /etc/hansom-tls/tls.crt }
             - { name: HANSOM_TLS_KEY, value: /etc/hansom-tls/tls.key }
             {{- end }}
+            {{- if .Values.zones }}
+            # Kubernetes copies this label from the machine when it schedules the pod.
+            - name: HANSOM_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            {{- end }}
+            {{- with $roads.file }}
+            - { name: HANSOM_ROADS, value: {{ print "/var/lib/hansom-roads/" . | quote }} }
+            {{- end }}
+            {{- if .Values.metrics }}
+            - { name: HANSOM_METRICS, value: "0.0.0.0:8002" }
+            {{- end }}
           ports:
             - { name: http, containerPort: 8001 }
             - { name: sos, containerPort: 9001 }
             - { name: peer, containerPort: 7101 }
+            {{- if .Values.metrics }}
+            - { name: metrics, containerPort: 8002 }
+            {{- end }}
           readinessProbe:
             httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }
             periodSeconds: 2
@@ -62,10 +100,22 @@ spec:
             {{- if .Values.tls.secret }}
             - { name: tls, mountPath: /etc/hansom-tls, readOnly: true }
             {{- end }}
+            {{- if $roads.volume }}
+            - { name: roads, mountPath: /var/lib/hansom-roads, readOnly: true }
+            {{- end }}
+            {{- if $archive.secret }}
+            - { name: archive, mountPath: /etc/hansom-archive, readOnly: true }
+            {{- end }}
       volumes:
         - { name: config, secret: { secretName: {{ .Values.configSecret }}, defaultMode: 0440 } }
         {{- with .Values.tls.secret }}
         - { name: tls, secret: { secretName: {{ . }}, defaultMode: 0440 } }
+        {{- end }}
+        {{- with $roads.volume }}
+        - {{ merge (dict "name" "roads") . | toJson }}
+        {{- end }}
+        {{- with $archive.secret }}
+        - { name: archive, secret: { secretName: {{ . }}, defaultMode: 0440 } }
         {{- end }}
   volumeClaimTemplates:
     - metadata:

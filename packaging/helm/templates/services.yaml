@@ -40,3 +40,21 @@ spec:
   selector: {{- include "hansom.nodes" . | nindent 4 }}
   ports:
     - { name: peer, port: 7101 }
+{{- if .Values.metrics }}
+---
+# For a ServiceMonitor, which selects it by these labels. Nodes that are not ready have metrics too.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-metrics
+  labels:
+    app.kubernetes.io/name: hansom
+    app.kubernetes.io/instance: {{ .Release.Name }}
+    app.kubernetes.io/component: metrics
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "hansom.nodes" . | nindent 4 }}
+  ports:
+    - { name: metrics, port: 8002 }
+{{- end }}

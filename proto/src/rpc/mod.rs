@@ -12,7 +12,7 @@ pub use responses::{
     DrillCounts, EventPage, FollowTarget, Followed, FollowedEvent, Following, Found, HoldResponse,
     LastPosition, Mark, OfferFailure, PaymentReply, Push, QueueHead, Session, SinkState, Statement,
 };
-pub use router::{Context, Router};
+pub use router::{BOOKING_TAG, Context, Router, TRIP_TAG, ride_tags};
 
 pub use table::{Responder, Rpc};
 

@@ -4,6 +4,10 @@ use super::{Request, Rpc};
 use crate::Scope;
 use crate::code::Refusal;
 use crate::envelope::{Subject, decode_response};
+use crate::record::command::Entity;
+use crate::record::{Booking, Trip};
+use std::any::Any;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -51,4 +55,24 @@ impl dyn Router {
         let bytes = self.send(request.wrap(), context).await?;
         decode_response(&bytes)
     }
+}
+
+/// The attribute of a span that has the id of its booking.
+pub const BOOKING_TAG: &str = "hansom.booking_id";
+/// The attribute of a span that has the id of its trip.
+pub const TRIP_TAG: &str = "hansom.trip_id";
+
+/// Returns the ids of the ride in a response, as attributes of spans. Empty unless the response is
+/// a booking or a trip.
+pub fn ride_tags(response: &dyn Any) -> BTreeMap<&'static str, String> {
+    let record: &dyn Any = match response.downcast_ref() {
+        Some(Entity::Booking(booking)) => &**booking,
+        Some(Entity::Trip(trip)) => &**trip,
+        Some(_) | None => response,
+    };
+    let of_booking = record.downcast_ref::<Booking>().map(|it| (it.id, it.trip));
+    let of_trip = record.downcast_ref::<Trip>().map(|it| (it.booking, Some(it.id)));
+    let Some((booking, trip)) = of_booking.or(of_trip) else { return BTreeMap::new() };
+    let trip = trip.map(|trip| (TRIP_TAG, trip.to_string()));
+    [(BOOKING_TAG, booking.to_string())].into_iter().chain(trip).collect()
 }

@@ -4,6 +4,7 @@ use super::{Mail, Mailboxes, OnRepair};
 use crate::supervisor::faults::FailPoint;
 use crate::supervisor::{Actor, Failure};
 use futures_util::FutureExt;
+use ledger::spans::{self, SpanContext};
 use ractor::{ActorId, ActorProcessingErr, ActorRef, ActorStatus};
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -72,7 +73,7 @@ impl<A: Actor> Context<A> {
                 let _stopped = ctx.actor.cast(Envelope::TaskPanicked(panic));
             }
         });
-        tokio::spawn(task.instrument(self.span.clone()));
+        tokio::spawn(spans::within(spans::current(), task.instrument(self.span.clone())));
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -115,8 +116,8 @@ impl<A: Actor> Context<A> {
 pub(super) enum Envelope<M> {
     /// From the actor's own timers and tasks.
     Message(M),
-    /// From anyone else.
-    Request(M),
+    /// From anyone else, with their span if they serve a sampled request.
+    Request(M, Option<SpanContext>),
     Wake(OnRepair),
     TaskPanicked(Box<dyn Any + Send>),
 }
@@ -178,13 +179,15 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
     ) -> Result<(), ActorProcessingErr> {
         let (actor, ctx) = state;
         let is_reported = matches!(envelope, Envelope::TaskPanicked(_));
-        if matches!(envelope, Envelope::Request(_)) {
+        let mut sender_span = None;
+        if let Envelope::Request(_, span) = &envelope {
             self.mail.requests.fetch_sub(1, Ordering::AcqRel);
+            sender_span.clone_from(span);
         }
         let handling = async {
             match envelope {
                 Envelope::TaskPanicked(panic) => resume_unwind(panic),
-                Envelope::Message(message) | Envelope::Request(message) => {
+                Envelope::Message(message) | Envelope::Request(message, _) => {
                     self.mailboxes.fail_points.check(FailPoint::BeforeMessage);
                     ctx.span = self.span(actor, Some(&message));
                     actor.handle(ctx, message).instrument(ctx.span.clone()).await;
@@ -203,7 +206,8 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
         };
         // Without the box, each of thousands of idle actors would hold the memory for its largest
         // handler.
-        AssertUnwindSafe(Box::pin(handling)).catch_unwind().await.map_err(|panic| {
+        let handling = Box::pin(spans::within(sender_span, handling));
+        AssertUnwindSafe(handling).catch_unwind().await.map_err(|panic| {
             // ractor skips `post_stop` after a failure.
             let _second_panic = catch_unwind(AssertUnwindSafe(|| actor.stopped()));
             self.failure(myself.get_id(), &*panic, is_reported)

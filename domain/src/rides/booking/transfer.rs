@@ -44,7 +44,7 @@ pub fn can_leave(booking: &Booking) -> bool {
 }
 
 /// Begins a transfer, if the booking can leave. Its search is interrupted, and is due again at
-/// once. `epoch` is that of the city's move.
+/// once. `epoch` is the time of the city's move.
 pub fn begin(booking: &mut Booking, to: RegionId, epoch: u64, at: WallMs) {
     if !can_leave(booking) || leaving_to(booking).is_some() {
         return;

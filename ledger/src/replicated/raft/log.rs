@@ -421,6 +421,11 @@ impl GroupLog {
         self.tail.lock().last().map_or(0, |id| id.index)
     }
 
+    /// Returns the term of this replica's vote.
+    pub(crate) fn term(&self) -> u64 {
+        self.tail.lock().vote_term()
+    }
+
     /// Returns the index of the last purged entry, or 0.
     pub(crate) fn purged(&self) -> u64 {
         self.tail.lock().purged.map_or(0, |id| id.index)

@@ -196,8 +196,7 @@ impl PeerSender {
         let response = response.map_err(|error| error.to_string())?;
         let (stamp, reply): (Stamp, LedgerResponse) =
             codec::decode(&response).map_err(|error| format!("reply of {to}: {error}"))?;
-        let is_current = self.rollback.check(to, stamp);
-        is_current.then_some(reply).ok_or_else(|| "this disk has gone back in time".to_owned())
+        self.rollback.check(to, stamp).map(|()| reply).map_err(|error| error.to_string())
     }
 }
 

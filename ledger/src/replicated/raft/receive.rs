@@ -2,6 +2,7 @@
 
 use crate::replicated::lag::Lags;
 use crate::replicated::messages::{Kind, Part, RaftRequest};
+use crate::replicated::raft::fork::ForkDetector;
 use crate::replicated::raft::format::{self, Format};
 use crate::replicated::raft::log::GroupLog;
 use crate::replicated::raft::replica::Replica;
@@ -11,6 +12,7 @@ use crate::replicated::state::values::segment_references;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
+use openraft::entry::RaftEntry as _;
 use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use parking_lot::Mutex;
 use proto::{GroupId, NodeId, codec};
@@ -30,6 +32,7 @@ pub(crate) async fn respond(
     replica: &Replica,
     log: &GroupLog,
     lags: &Mutex<Lags>,
+    forks: &ForkDetector,
     request: &RaftRequest,
 ) -> Result<(Bytes, bool), String> {
     fn encode_response<T: Format, E: std::fmt::Display>(
@@ -63,6 +66,9 @@ pub(crate) async fn respond(
     match request.kind {
         Kind::Append => {
             let append: AppendEntriesRequest<Types> = decode_request(request)?;
+            let ids =
+                append.prev_log_id.into_iter().chain(append.entries.iter().map(|it| it.log_id()));
+            forks.check(replica, log, append.vote, ids)?;
             // A new leader knows its group's commit index only once an entry of its term is
             // committed.
             let term = append.vote.leader_id.term;
@@ -77,6 +83,9 @@ pub(crate) async fn respond(
         Kind::Vote => {
             let response = raft.vote(decode_request(request)?).await;
             let given = matches!(&response, Ok(response) if response.vote_granted);
+            if given {
+                forks.note_vote();
+            }
             Ok((encode_response(response)?, given))
         }
         Kind::PreVote => {
@@ -106,7 +115,7 @@ type Installation = Shared<BoxFuture<'static, Result<Bytes, String>>>;
 
 impl IncomingSnapshots {
     /// Drops the unfinished snapshot of a group whose replica is removed.
-    pub(in crate::replicated) fn forget(&self, group: GroupId) {
+    pub(crate) fn forget(&self, group: GroupId) {
         self.arriving.lock().remove(&group);
         self.installing.lock().remove(&group);
     }
@@ -117,6 +126,8 @@ impl IncomingSnapshots {
         &self,
         from: NodeId,
         replica: &Replica,
+        log: &GroupLog,
+        forks: &ForkDetector,
         part: Part,
     ) -> Result<Bytes, String> {
         let group = replica.group;
@@ -125,7 +136,8 @@ impl IncomingSnapshots {
             Part::Begin { transfer, vote, meta, header } => {
                 let assembly = SnapshotAssembler::new(header).map_err(|error| text(&error))?;
                 let vote = format::decode(&vote).map_err(|error| text(&error))?;
-                let meta = format::decode(&meta).map_err(|error| text(&error))?;
+                let meta: SnapshotMeta = format::decode(&meta).map_err(|error| text(&error))?;
+                forks.check(replica, log, vote, meta.last_log_id.into_iter())?;
                 let order = self.begun.fetch_add(1, Ordering::Relaxed);
                 let arrival =
                     IncomingSnapshot { order, from, transfer, next: 0, vote, meta, assembly };

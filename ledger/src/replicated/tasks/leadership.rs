@@ -1,8 +1,8 @@
 //! Publishes which groups this node leads. A broken ledger leads none.
 
 use crate::contract::Leadership;
-use crate::replicated::node_metadata::ROLLED_BACK_KEY;
-use crate::replicated::settings::{RETRY_DELAY, RolledBack, check_level};
+use crate::replicated::node_metadata::{FORKED_KEY, ROLLED_BACK_KEY};
+use crate::replicated::settings::{Forked, RETRY_DELAY, RolledBack, check_level};
 use crate::replicated::shared::LocalReplica;
 use crate::replicated::{LedgerFailure, Replicated};
 use proto::codec;
@@ -87,9 +87,18 @@ impl Replicated {
             () = self.0.snapshot_journal.failed() => LedgerFailure::Journal,
             () = self.0.deps.segments.files.index_failed() => LedgerFailure::Index,
             witness = self.0.sender.rollback.wait_for_rollback() => {
+                if self.0.forks.has_voted() {
+                    self.announce_lost_writes().await;
+                }
                 // At the next start, the witness may be down.
                 let mark = self.0.journal.put(ROLLED_BACK_KEY.to_vec(), codec::encode(&witness));
                 mark.await.map_or(LedgerFailure::Journal, |()| LedgerFailure::RolledBack(RolledBack(witness)))
+            }
+            () = self.0.sender.rollback.wait_for_stale_majority() => LedgerFailure::Cloned,
+            group = self.0.forks.wait_for_fork() => {
+                self.announce_lost_writes().await;
+                let mark = self.0.journal.put(FORKED_KEY.to_vec(), codec::encode(&group));
+                mark.await.map_or(LedgerFailure::Journal, |()| LedgerFailure::Forked(Forked(group)))
             }
             task = self.0.monitor.failed() => LedgerFailure::Task(task),
         };

@@ -21,8 +21,19 @@ const TARPC_DEADLINE: Duration = Duration::from_secs(60);
 /// A message of a client.
 #[derive(Debug, Serialize, Deserialize)]
 enum ClientFrame {
-    Request { id: u64, envelope: Envelope },
-    Cancel { id: u64 },
+    Request {
+        id: u64,
+        envelope: Envelope,
+    },
+    Cancel {
+        id: u64,
+    },
+    /// A request with [`Envelope::parent_span`]. Needs feature level 3.
+    Traced {
+        id: u64,
+        envelope: Envelope,
+        parent_span: u64,
+    },
 }
 
 /// Encodes values as frames, and decodes them.
@@ -63,7 +74,11 @@ impl Serializer<ClientMessage<PeerRequest>> for PeerCodec {
         let up = match message {
             ClientMessage::Request(Request { id, message, .. }) => {
                 let PeerRequest::Call { envelope } = message;
-                ClientFrame::Request { id: *id, envelope: envelope.clone() }
+                let (id, envelope) = (*id, envelope.clone());
+                match envelope.parent_span {
+                    None => ClientFrame::Request { id, envelope },
+                    Some(parent_span) => ClientFrame::Traced { id, envelope, parent_span },
+                }
             }
             ClientMessage::Cancel { request_id, .. } => ClientFrame::Cancel { id: *request_id },
             _ => return Err(io::Error::other("a tarpc message this build does not know")),
@@ -78,12 +93,15 @@ impl Deserializer<ClientMessage<PeerRequest>> for PeerCodec {
         self: Pin<&mut Self>,
         frame: &BytesMut,
     ) -> Result<ClientMessage<PeerRequest>, io::Error> {
+        let request = |id, envelope| {
+            let message = PeerRequest::Call { envelope };
+            ClientMessage::Request(Request { context: call_context(), id, message })
+        };
         Ok(match plain::decode(frame).map_err(invalid_data_error)? {
-            ClientFrame::Request { id, envelope } => ClientMessage::Request(Request {
-                context: call_context(),
-                id,
-                message: PeerRequest::Call { envelope },
-            }),
+            ClientFrame::Request { id, envelope } => request(id, envelope),
+            ClientFrame::Traced { id, envelope, parent_span } => {
+                request(id, Envelope { parent_span: Some(parent_span), ..envelope })
+            }
             ClientFrame::Cancel { id } => {
                 ClientMessage::Cancel { trace_context: Default::default(), request_id: id }
             }

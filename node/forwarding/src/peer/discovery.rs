@@ -2,16 +2,19 @@
 //!
 //! * `join`: an empty node probes its seeds until it has joined or bootstrapped a cluster. The
 //!   rules are in [`ledger::replicated::bootstrap`].
+//! * `duplicate`: a member that starts asks whether another process runs under its id.
 //! * `seed_monitor`: a member keeps calling its seeds, remembers where the other members are, and
 //!   follows host names that move.
 //!
-//! This file has what both share: the status that the node shows as a seed, and the probes with
+//! This file has what they share: the status that the node shows as a seed, and the probes with
 //! which it probes others.
 
+mod duplicate;
 mod join;
 mod seed_monitor;
 mod settings;
 
+pub use duplicate::Duplicate;
 pub use join::JoinError;
 pub use seed_monitor::SeedMonitor;
 pub use settings::{DiscoverySettings, LayoutMismatch};
@@ -24,7 +27,7 @@ use futures_util::future::{BoxFuture, join_all};
 use ledger::replicated::bootstrap::{ClusterId, EmptyNode, Objection, SeedStatus};
 use ledger::replicated::{Join, NodeMetadata, Redundancy};
 use ledger::{DiskId, Replicated};
-use membership::Address;
+use membership::{Address, View};
 use parking_lot::Mutex;
 use proto::NodeId;
 use proto::units::{Clock, MonoMs};
@@ -32,6 +35,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// Time limit of a name lookup, of a probe, and of both together when a member calls a seed. A
@@ -55,6 +59,8 @@ pub struct Discovery {
     state: Mutex<State>,
     /// Set once it is open. Until then this node lets no other node join.
     ledger: OnceLock<Replicated>,
+    /// Set once gossip runs.
+    members: OnceLock<(ClusterId, watch::Receiver<Arc<View>>)>,
 }
 
 #[derive(Default)]
@@ -114,8 +120,8 @@ impl Discovery {
     ) -> Arc<Self> {
         let cluster = settings.cluster.clone();
         let identity = Identity { cluster, node: NodeId::NONE, keys: settings.keys.clone() };
-        let (state, ledger) = Default::default();
-        Arc::new(Self { settings, net, clock, rng, identity, state, ledger })
+        let (state, ledger, members) = Default::default();
+        Arc::new(Self { settings, net, clock, rng, identity, state, ledger, members })
     }
 
     /// Sets what is on the disk. Must be called just before probes are served.
@@ -234,9 +240,7 @@ impl Discovery {
                     empty.insert(node.disk, (*at, SeedStatus::Empty(node)));
                 }
                 Ok(ProbeResponse::Status(member)) => return Ok((*at, member)),
-                Ok(
-                    ProbeResponse::Joined(_) | ProbeResponse::Retry(_) | ProbeResponse::Strength(_),
-                ) => {}
+                Ok(_) => {}
                 // A refusal says more than the silence of another address.
                 Err(SeedError::NoResponse(_)) if was_refused => {}
                 Err(error) => {
@@ -339,6 +343,7 @@ impl ServeProbes for Discovery {
         Box::pin(async move {
             let caller = match probe {
                 Probe::Join(cluster, join) => return self.admit(cluster, join).await,
+                Probe::Locate(cluster, node) => return self.locate(cluster, node),
                 Probe::Strength => {
                     return match self.ledger.get() {
                         Some(ledger) => ProbeResponse::Strength(ledger.redundancy().await),

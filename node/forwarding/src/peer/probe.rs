@@ -23,6 +23,9 @@ pub enum Probe {
     Join(ClusterId, Join),
     /// Queries a member for the strength of its weakest partition.
     Strength,
+    /// Queries a member of this cluster for the address of a live node. Needs feature level 3. It
+    /// is sent at any level, because an older node only closes the connection.
+    Locate(ClusterId, NodeId),
 }
 
 /// The response to a [`Probe`].
@@ -33,6 +36,8 @@ pub enum ProbeResponse {
     /// The join may or may not have happened; the text says why. A retry is safe.
     Retry(String),
     Strength(Redundancy),
+    /// `None` if the node is not live. Needs feature level 3.
+    Located(Option<SocketAddr>),
 }
 
 pub trait ServeProbes: Send + Sync + 'static {
@@ -79,6 +84,7 @@ mod tests {
             Probe::Status(Some((cluster_id, ([10, 0, 0, 2], 7_100).into()))),
             Probe::Join(cluster_id, Join { disk: DiskId(5), zone: "a".into(), level: Level(1) }),
             Probe::Strength,
+            Probe::Locate(cluster_id, NodeId(2)),
         ];
         check("node/probe.hex", each_variant(probes));
         let layout = Layout { partitions: 64, replicas: 3, tenancy: Tenancy::Single };
@@ -88,6 +94,7 @@ mod tests {
             ProbeResponse::Joined(Err(ChangeRejected::TooManyNodes)),
             ProbeResponse::Retry("why".into()),
             ProbeResponse::Strength(Redundancy::Whole),
+            ProbeResponse::Located(Some(([10, 0, 0, 2], 7_100).into())),
         ];
         check("node/probe_response.hex", each_variant(responses));
     }

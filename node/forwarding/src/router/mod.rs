@@ -21,6 +21,7 @@ use crate::peer::service::Serve;
 use futures_util::future::BoxFuture;
 use governor::Quota;
 use ledger::Partitions;
+use ledger::spans::{self, Root, Span, SpanSink, Tags};
 use membership::Membership;
 use proto::code::{Code, Refusal};
 use proto::envelope::{
@@ -28,7 +29,7 @@ use proto::envelope::{
 };
 use proto::limiter::Limiter;
 use proto::record::command::{Command, Entity, Idempotency};
-use proto::rpc::{Context, Request, Router, Rpc, Submit, scope};
+use proto::rpc::{Context, Request, Router, Rpc, Submit, ride_tags, scope};
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, Scope, codec};
 use std::num::NonZeroU32;
@@ -48,7 +49,6 @@ const FAILURE_LOGS_PER_SECOND: NonZeroU32 = NonZeroU32::new(5).expect("it is not
 
 /// The router of a node. During startup, it responds with `NOT_READY` if a request needs the
 /// partitions before they are known, or a local service before it has started.
-#[derive(Debug)]
 pub struct NodeRouter {
     me: NodeId,
     membership: Membership,
@@ -57,8 +57,15 @@ pub struct NodeRouter {
     metrics: Arc<ForwardingMetrics>,
     partitions: OnceLock<Partitions>,
     services: Services,
-
+    /// Set if the node has a collector for traces.
+    span_sink: OnceLock<Arc<dyn SpanSink>>,
     failure_log_limiter: Limiter<()>,
+}
+
+impl std::fmt::Debug for NodeRouter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("NodeRouter").field("me", &self.me).finish_non_exhaustive()
+    }
 }
 
 /// A response, the node that gave it, and the number of forwards.
@@ -112,11 +119,16 @@ impl NodeRouter {
             metrics,
             partitions: OnceLock::new(),
             services: Services::new(me),
+            span_sink: OnceLock::new(),
         })
     }
     /// Sets the partitions. Only the first call has an effect.
     pub fn set_partitions(&self, partitions: Partitions) {
         let _ = self.partitions.set(partitions);
+    }
+    /// Continues the traces of other nodes from now on. Only the first call has an effect.
+    pub fn set_span_sink(&self, sink: Arc<dyn SpanSink>) {
+        let _ = self.span_sink.set(sink);
     }
     /// Returns the partitions; `None` until they are known.
     pub fn partitions(&self) -> Option<&Partitions> {
@@ -135,7 +147,8 @@ impl NodeRouter {
     /// Sends a request to its owner. Returns the typed response, the node that gave it, and the
     /// number of forwards.
     pub async fn send<A: Rpc>(&self, request: A, context: Context) -> Served<A::Response> {
-        self.respond(request.wrap(), context).await.and_then(|bytes| decode_response(&bytes))
+        let served = self.respond(request.wrap(), context).await;
+        served.and_then(|bytes| decode_response(&bytes).inspect(|it| spans::tag(|| ride_tags(it))))
     }
 
     /// Submits a command to the partition of the record that it targets. Returns the updated
@@ -271,9 +284,13 @@ impl NodeRouter {
     ) -> ResponseEnvelope {
         let hops = envelope.hops + 1;
         let route = envelope.route;
-        let reply = self.call(to, at, Envelope { hops, ..envelope }).await;
+        let span = Span::begin("forward", || ("hansom.peer", to.to_string()));
+        let (trace, parent_span) = span.ids().unzip();
+        let trace = trace.unwrap_or(envelope.trace);
+        let reply = self.call(to, at, Envelope { hops, trace, parent_span, ..envelope }).await;
         let reply =
             reply.unwrap_or_else(|refusal| ResponseEnvelope::seal(self.me, hops - 1, Err(refusal)));
+        span.end(outcome(&reply.result));
         // Update our hint of who leads the partition. Forget it after a retryable error. If the
         // receiver passed the request on, remember the node that served it.
         if let (Route::Slot(slot), Some(partitions)) = (route, self.partitions.get()) {
@@ -305,7 +322,10 @@ impl NodeRouter {
         // Leave ledger and emergency requests out of the hop metric. They always go straight to
         // their node, and would hide how often other requests are forwarded.
         let is_direct = matches!(request, Request::Ledger(_) | Request::Sos(_));
-        let result = with_deadline(context, self.services.serve(request, context)).await;
+        let span = Span::begin("serve", || ("hansom.request", request_name.to_owned()));
+        let serving = spans::within(span.context(), self.services.serve(request, context));
+        let result = with_deadline(context, serving).await;
+        span.end(outcome(&result));
         let labels = RequestLabels { request: request_name, outcome: outcome(&result) };
         self.metrics.rpcs.get_or_create(&labels).inc();
         if !is_direct {
@@ -368,10 +388,14 @@ impl Serve for NodeRouter {
             trace_id = format_args!("{:032x}", envelope.trace),
             "received peer request"
         );
-        let Envelope { trace, subject, .. } = envelope;
+        let Envelope { trace, subject, parent_span, .. } = envelope;
+        let root = parent_span.zip(self.span_sink.get());
+        let root =
+            root.map(|(parent, sink)| Root::new(Arc::clone(sink), trace, parent, Tags::new()));
         Box::pin(async move {
             let was_serving = self.is_serving();
-            let mut reply = self.relay(envelope).await;
+            let mut reply =
+                spans::within(root.as_ref().map(Root::context), self.relay(envelope)).await;
             // Put our node id in the error message. The peer may relay the message to a client, who
             // would take "this node" to mean the peer.
             if let Err(refusal @ Refusal { code: Code::NotReady, .. }) = &mut reply.result

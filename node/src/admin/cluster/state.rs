@@ -1,6 +1,7 @@
 //! The state of the cluster, as the figures of its members show it.
 
 use super::ClusterInfo;
+use crate::config::fingerprints;
 use ledger::replicated::{NodeStatus, ReplicaPlacement};
 use membership::links::BrokenLinks;
 use proto::machine::Level;
@@ -21,6 +22,8 @@ pub struct ClusterState {
     /// A partition with fewer in-sync voters is under-replicated.
     pub voters_expected: usize,
     pub broken_links: BrokenLinks,
+    /// The settings in which live nodes differ, each with the groups of nodes that agree.
+    pub differing_settings: BTreeMap<String, Vec<Vec<NodeId>>>,
     /// This node, if it reaches no majority. Then the rest of the state may be far from the truth.
     pub isolated_node: Option<NodeId>,
     /// False before feature level 3, when the figures of other nodes leave out their archive.
@@ -110,10 +113,11 @@ impl ClusterInfo {
             || !self.leads_any_partition() && self.check_majority_live().is_err();
         ClusterState {
             broken_links: view.broken_links().clone(),
+            differing_settings: fingerprints::differences(view.members()),
             isolated_node: is_cut_off.then(|| view.me()),
             nodes: all.into_iter().map(&mut node).collect(),
             plan: known.cluster.placement.clone(),
-            lossy_recoveries: known.cluster.lossy,
+            lossy_recoveries: self.ledger.losses(),
             voters_expected: known.cluster.voters_expected(),
             are_archives_reported,
         }

@@ -54,6 +54,7 @@ pub fn warnings(state: &ClusterState) -> Vec<Warning> {
     warnings.extend(failing_sinks(state));
     warnings.extend(archive::warnings(state));
     warnings.extend(possible_data_loss(state));
+    warnings.extend(differing_settings(state));
     warnings.extend(mixed_versions(state));
     warnings.extend(not_configured(state));
     warnings.sort_by_key(|warning| warning.kind);
@@ -259,8 +260,8 @@ fn missing_node(id: NodeId, node: &NodeState) -> Option<Warning> {
 }
 
 fn possible_data_loss(state: &ClusterState) -> Option<Warning> {
-    let text = "The cluster continued after a restore or unsafe-recover, and the last confirmed \
-                changes may be lost. Check the rides of that time, and then run `hansom node acknowledge-loss`.";
+    let text = "The cluster continued after a restore, an unsafe-recover, or the vote of a disk that \
+                went back in time, and confirmed changes may be lost. Check the rides of that time, and then run `hansom node acknowledge-loss`.";
     let kind = WarningKind::Lossy;
     let text = text.to_owned();
     (state.lossy_recoveries > 0).then_some(Warning { kind, node: None, partition: None, text })
@@ -376,6 +377,19 @@ fn overload_warning(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     (lag_ms > LAG_MAX_MS).then(|| node_warning(WarningKind::Overloaded, id, text))
 }
 
+fn differing_settings(state: &ClusterState) -> impl Iterator<Item = Warning> {
+    state.differing_settings.iter().map(|(setting, groups)| {
+        let groups = Vec::from_iter(groups.iter().map(|nodes| node_list(nodes.iter().copied())));
+        let text = format!(
+            "The nodes differ in {setting}: {}. That is usual while you change it on one node after \
+             another. Otherwise a node has missed a change, and may still accept an old key. Give \
+             all nodes the same, and reload or restart them.",
+            groups.join(" against ")
+        );
+        Warning { kind: WarningKind::SettingsDiffer, node: None, partition: None, text }
+    })
+}
+
 fn mixed_versions(state: &ClusterState) -> Option<Warning> {
     let counts = |node: &&NodeState| !matches!(node.status, None | Some(NodeStatus::Dead));
     let levels: BTreeSet<u16> =
@@ -417,7 +431,7 @@ mod tests {
             HealthUnknown, Lossy, NoLeader, NodeMissing, Overloaded, ReplicaLate, SinkFailing,
             UnderReplicated,
         };
-        let cases: [(&str, Change, &[WarningKind]); 18] = [
+        let cases: [(&str, Change, &[WarningKind]); 19] = [
             ("healthy", |_| {}, &[]),
             (
                 "a node is gone",
@@ -445,6 +459,11 @@ mod tests {
                 "a seed is foreign",
                 |it| stats_mut(it, 1).foreign.push("a:7101".into()),
                 &[ForeignCluster],
+            ),
+            (
+                "a node has missed a rotation",
+                |it| drop(it.differing_settings.insert("auth_keys".into(), vec![NODES.into(); 2])),
+                &[WarningKind::SettingsDiffer],
             ),
             ("data may be lost", |it| it.lossy_recoveries = 1, &[Lossy]),
             ("a disk is full", |it| stats_mut(it, 1).disk_free_pct = Some(19), &[Disk]),

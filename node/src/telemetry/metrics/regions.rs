@@ -1,5 +1,6 @@
 //! Metrics of the requests between regions, and of their drills.
 
+use api::RegionHealth;
 use forwarding::metrics::gauge;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -65,6 +66,7 @@ pub struct RegionMetrics {
     bytes: Family<BytesLabels, Counter>,
     lags: Family<LagLabels, Gauge<f64, AtomicU64>>,
     down_cities: Family<OtherLabels, Gauge>,
+    unreachable_cities: Family<OtherLabels, Gauge>,
 }
 
 impl Default for RegionMetrics {
@@ -87,6 +89,7 @@ impl Default for RegionMetrics {
             bytes,
             lags: Family::default(),
             down_cities: Family::default(),
+            unreachable_cities: Family::default(),
         }
     }
 }
@@ -102,13 +105,26 @@ impl RegionMetrics {
         r.register("region_lag_seconds", "How far the copying between regions is behind", lags);
         let help = "Cities that this region could take from a region that is down";
         r.register("region_down_cities", help, self.down_cities.clone());
+        let help = "Cities that this region could take from a region whose URLs for phones fail";
+        r.register("region_unreachable_cities", help, self.unreachable_cities.clone());
     }
 
-    /// Replaces the numbers of cities that wait for a takeover, by the region that serves them.
-    pub(crate) fn set_down_cities(&self, counts: impl IntoIterator<Item = (RegionId, usize)>) {
-        self.down_cities.clear();
-        for (other, cities) in counts {
-            self.down_cities.get_or_create(&OtherLabels { other: other.get() }).set(gauge(cities));
+    /// Replaces the health of the other regions. Each comes with the number of its cities that this
+    /// region could take.
+    pub(crate) fn set_outages(
+        &self,
+        regions: impl IntoIterator<Item = (RegionId, RegionHealth, usize)>,
+    ) {
+        let families = [
+            (RegionHealth::Down, &self.down_cities),
+            (RegionHealth::Unreachable, &self.unreachable_cities),
+        ];
+        families.iter().for_each(|(_, family)| family.clear());
+        for (other, health, cities) in regions {
+            for (outage, family) in families {
+                let cities = if health == outage { cities } else { 0 };
+                family.get_or_create(&OtherLabels { other: other.get() }).set(gauge(cities));
+            }
         }
     }
 

@@ -41,7 +41,8 @@ fn filled() -> Metrics {
     metrics.sos.count_delivery("inform_centre", "sent");
     metrics.backup.count_restoration("restored");
     metrics.regions.set_lag(proto::RegionId::FIRST, "people", 0);
-    metrics.regions.set_down_cities([(proto::RegionId::FIRST, 0)]);
+    metrics.regions.set_outages([(proto::RegionId::FIRST, api::RegionHealth::Down, 0)]);
+    drop(metrics.settings_differ.get_or_create(&SettingLabels { setting: "auth_keys".into() }));
     metrics.replication.set_lag(proto::NodeId(2), std::time::Duration::ZERO);
     drop(metrics.journal_latency_seconds.get_or_create(&StoreLabels { store: "log" }));
     metrics.storage.set_history("ride", 0, None);

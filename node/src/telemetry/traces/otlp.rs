@@ -77,9 +77,23 @@ pub struct Span {
     /// Ids and codes.
     #[prost(message, repeated, tag = "9")]
     pub attributes: Vec<KeyValue>,
+    /// Related spans of other traces.
+    #[prost(message, repeated, tag = "13")]
+    pub links: Vec<Link>,
     /// Set if the work failed.
     #[prost(message, optional, tag = "15")]
     pub status: Option<Status>,
+}
+
+/// A span of another trace.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Link {
+    /// 16 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub trace_id: Vec<u8>,
+    /// 8 bytes.
+    #[prost(bytes = "vec", tag = "2")]
+    pub span_id: Vec<u8>,
 }
 
 /// The kind of a span within a node.
@@ -93,6 +107,10 @@ pub struct Status {
     /// 2 for an error.
     #[prost(int32, tag = "3")]
     pub code: i32,
+}
+
+impl Status {
+    pub const ERROR: Self = Self { code: 2 };
 }
 
 /// An attribute.
@@ -137,10 +155,11 @@ mod tests {
     use prost::Message as _;
 
     /// The same request, encoded by `opentelemetry-proto` 1.x for Python.
-    const BYTES: &str = "0a90010a1a0a180a0c736572766963652e6e616d6512080a0668616e736f6d12720a0f0a\
-        0668616e736f6d1205302e312e30125f0a100102030405060708090a0b0c0d0e0f1012081112131415161718\
+    const BYTES: &str = "0aaf010a1a0a180a0c736572766963652e6e616d6512080a0668616e736f6d1290010a0f0a\
+        0668616e736f6d1205302e312e30127d0a100102030405060708090a0b0c0d0e0f1012081112131415161718\
         220821222324252627282a05636c61696d300139e8032a36fe9c971741d0072a36fe9c97174a0f0a076f7574\
-        636f6d6512040a024f4b4a070a016e120218077a021802";
+        636f6d6512040a024f4b4a070a016e120218076a1c0a103132333435363738393a3b3c3d3e3f401208414243\
+        44454647487a021802";
 
     #[test]
     fn a_request_has_the_bytes_of_the_protocol() {
@@ -153,7 +172,11 @@ mod tests {
             start_time_unix_nano: 1_700_000_000_000_001_000,
             end_time_unix_nano: 1_700_000_000_000_002_000,
             attributes: vec![KeyValue::text("outcome", "OK"), KeyValue::number("n", 7)],
-            status: Some(Status { code: 2 }),
+            links: vec![Link {
+                trace_id: (0x31..=0x40).collect(),
+                span_id: (0x41..=0x48).collect(),
+            }],
+            status: Some(Status::ERROR),
         };
         let scope = InstrumentationScope { name: "hansom".into(), version: "0.1.0".into() };
         let resource = Resource { attributes: vec![KeyValue::text("service.name", "hansom")] };

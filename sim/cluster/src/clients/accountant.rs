@@ -31,9 +31,7 @@ pub async fn audit(city: &City) -> Vec<Violation> {
     let ended: Vec<BookingId> = {
         let at_end = city.at_end.borrow();
         let known = at_end.bookings.iter().filter_map(|(id, read)| Some((*id, read.is()?.status)));
-        let ended = known.filter(|(_, status)| status.is_terminal()).map(|(id, _)| id);
-        // A ride that went back to a lost region is in the daybook of that region.
-        ended.filter(|id| !city.lines.traffic().way_back.bookings.contains(id)).collect()
+        known.filter(|(_, status)| status.is_terminal()).map(|(id, _)| id).collect()
     };
     let mut phone = city.phone("accountant");
     let until = libc_overrides::now() + LAST_ROW_TIMEOUT;

@@ -20,7 +20,6 @@ pub mod regions;
 pub mod rush;
 pub mod unstarted_ride;
 pub mod wallets;
-pub mod way_back;
 pub mod write_probe;
 
 use crate::clients::incidents::Emergencies;
@@ -401,8 +400,7 @@ impl City {
         if let Some(payments) = self.people.settle_payments(&self.drivers()).await {
             self.waiting_bills.set(WaitingBillStats::of(&self.history.read(), &payments));
             let found = if self.lines.traffic().have_moved {
-                let gone_back = self.lines.traffic().way_back.trips.clone();
-                invariants::regions::check_payments(&self.history.read(), &payments, &gone_back)
+                invariants::regions::check_payments(&self.history.read(), &payments)
             } else {
                 check_payments(&self.history.read(), &payments)
             };

@@ -1,7 +1,6 @@
 //! The network of the clients. It carries the requests of the shipped client over turmoil's
 //! streams, and checks every response on the way.
 
-use super::way_back::WayBack;
 use crate::invariants::Violation;
 use crate::invariants::responses::{self, ResponseClass};
 use crate::world::http::exchange;
@@ -9,7 +8,7 @@ use crate::world::libc_overrides;
 use api::client::{NoResponse, Stream, Transport};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http::{Request, Response, StatusCode};
+use http::{Request, Response};
 use parking_lot::Mutex;
 use serde_json::Value;
 use sim_harness::clients::network::{Connection, Network};
@@ -34,7 +33,6 @@ pub struct Traffic {
     pub violations: Vec<Violation>,
     /// Whether clients use another region than at first.
     pub have_moved: bool,
-    pub way_back: WayBack,
 }
 
 /// The transport of clients.
@@ -54,16 +52,7 @@ impl ClientNetwork {
         let name = format!("{} {}", request.method(), request.uri());
         let path = (request.method() == "POST").then(|| request.uri().path().to_owned());
         tracing::debug!(request = name, "client sends a request");
-        let mut response = exchange(request.clone()).await?;
-        let back = self.traffic.lock().way_back.redirect(request, &response);
-        if let Some(request) = back {
-            response = exchange(request).await?;
-            // The trip has just gone on in the next region, where the client's retry will find it.
-            if response.status() == StatusCode::MISDIRECTED_REQUEST {
-                return Err(NoResponse::Lost);
-            }
-            self.traffic.lock().way_back.note_booking(&response);
-        }
+        let response = exchange(request).await?;
         let is_problem = !response.status().is_success();
         let problem = is_problem.then(|| serde_json::from_slice(response.body()).ok()).flatten();
         let problem: Value = problem.unwrap_or_default();

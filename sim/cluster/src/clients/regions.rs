@@ -5,6 +5,7 @@ use super::phone::{ClientContext, Party, Phone, RetryMode, get_once};
 use super::{City, expect_success, poll_until};
 use crate::invariants::Violation;
 use crate::invariants::regions::has_trip_before_pickup;
+use crate::plan::fault::Outage;
 use crate::random::SeededRng;
 use crate::world::hosts::http;
 use proto::RegionId;
@@ -27,7 +28,8 @@ const PATIENCE: Duration = Duration::from_mins(10);
 pub struct Regions {
     /// Number of people who are registering, and whom the next region may not have yet.
     pub uncopied_people: Cell<usize>,
-    pub is_lost: Cell<bool>,
+    /// Set once clients have lost it.
+    pub outage: Cell<Option<Outage>>,
     /// Its machines, once they have returned.
     pub returned: RefCell<Vec<usize>>,
 }
@@ -70,14 +72,16 @@ pub fn check_ready_for_loss(city: &City) -> Result<(), String> {
 
 /// Takes the city in the second region as soon as the first one is lost.
 pub async fn take_over(city: Rc<City>) {
-    while !city.regions.is_lost.get() {
+    while city.regions.outage.get().is_none() {
         if city.is_closed() {
             return;
         }
         sleep(POLL_INTERVAL).await;
     }
     let mut operator = operator(city.cluster.first_of(1));
-    expect_success("taking the city", operator.post("/v1/regions/cities/1/take", json!({})).await);
+    let fence = city.regions.outage.get() == Some(Outage::Unreachable);
+    let path = format!("/v1/regions/cities/1/take?fence={fence}");
+    expect_success("taking the city", operator.post(&path, json!({})).await);
 }
 
 /// Cancels the rides for later that a region has sent to the next one after its return. Their

@@ -7,9 +7,12 @@ use crate::plan::fault::{Fault, Kind, NodeSelector};
 use crate::world::hosts::MACHINES_MAX;
 use crate::world::replicas::Replicas;
 use proto::GroupId;
+use std::time::Duration;
 
 /// No node joins a cluster that has grown by this many.
 const GROWTH_MAX: usize = 2;
+/// How long after another fault a clone may boot. By then, gossip shows its original to all.
+const CALM_BEFORE_CLONE: Duration = Duration::from_secs(1);
 
 impl FaultInjector {
     /// The node that a fault hits now.
@@ -49,7 +52,7 @@ impl FaultInjector {
         match (what, what.target_node()) {
             (_, Some(whom)) => Ok(vec![self.choose_victim(targets, replicas, whom)?]),
             (Fault::PowerLoss(_), None) => Ok(on),
-            (Fault::RegionLoss { .. }, None) => Ok(targets.cluster.surviving_machines()),
+            (Fault::RegionLoss(_), None) => Ok(targets.cluster.surviving_machines()),
             (Fault::MajorityLoss(_), None) => {
                 let most = targets.cluster.surviving_machines().len() / 2 + 1;
                 Ok(on.into_iter().take(most).collect())
@@ -70,6 +73,17 @@ impl FaultInjector {
         let cluster = targets.cluster;
         if self.active.iter().any(|active| active.what.kind() == Kind::RegionLoss) {
             return Err("no region is in use".into());
+        }
+        if self.active.iter().any(|active| active.what.kind() == Kind::Clone) {
+            return Err("a clone runs".into());
+        }
+        if what.kind() == Kind::Clone {
+            if !self.active.is_empty() || self.last_change + CALM_BEFORE_CLONE > targets.now {
+                return Err("the original may not be seen by all".into());
+            }
+            if cluster.size() + 4 >= MACHINES_MAX {
+                return Err("too many machines were lost already".into());
+            }
         }
         if what.kind() == Kind::RegionLoss {
             regions::check_ready_for_loss(targets.city)?;

@@ -12,11 +12,11 @@ use crate::invariants::covered::FaultRecord;
 use crate::invariants::equal::ReplicaComparer;
 use crate::invariants::monotonic::VersionWatcher;
 use crate::invariants::progress::{Progress, Watched};
-use crate::plan::fault::{CutShape, Fault, Kind, NodeSelector};
+use crate::plan::fault::{CutShape, Fault, Kind, NodeSelector, Outage};
 use crate::plan::feature::Feature;
 use crate::plan::schedule::{PARTITIONS, Schedule, ScheduledFault};
-use crate::world::hosts::{http, name, names};
-use crate::world::links::{self, LATENCY, Links};
+use crate::world::hosts::{name, names};
+use crate::world::links::{self, CITY, LATENCY, Links};
 use crate::world::nodes::Cluster;
 use proto::{DriverId, GroupId};
 use sim_harness::checker::liveness::availability::FaultPeriod;
@@ -32,6 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const INVARIANTS_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval at which a flapping link changes.
 const FLAP_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long a clone that is cut off stays so: longer than its start waits for other nodes.
+const CLONE_CUT_OFF: Duration = Duration::from_millis(1_500);
 
 /// How long after its clients have left a lost region returns.
 const RETURN_DELAY: Duration = Duration::from_secs(3);
@@ -61,6 +64,8 @@ pub struct FaultInjector {
     stopping: BTreeMap<usize, (usize, Duration)>,
     /// When a lost region returns, and its machines.
     returning: Option<(Duration, Vec<usize>)>,
+    /// When the clone of a fault that is cut off gets its links.
+    connecting: Option<(Duration, usize)>,
     last_poll: Duration,
     last_invariants_check: Duration,
     /// When a fault last began or ended.
@@ -116,6 +121,7 @@ impl FaultInjector {
             happened: BTreeMap::new(),
             stopping: BTreeMap::new(),
             returning: None,
+            connecting: None,
             last_poll: Duration::ZERO,
             last_invariants_check: Duration::ZERO,
             last_change: Duration::ZERO,
@@ -156,9 +162,18 @@ impl FaultInjector {
         }
         if let Some((_, machines)) = self.returning.take_if(|(at, _)| *at <= now) {
             tracing::info!(target: "sim_cluster::fault", "the lost region returns");
-            machines.iter().for_each(|index| cluster.restart(targets.sim, *index));
-            city.lines.traffic().way_back.nodes = machines.iter().copied().map(http).collect();
+            for index in &machines {
+                if city.regions.outage.get() == Some(Outage::Unreachable) {
+                    targets.sim.repair(name(*index), CITY);
+                } else {
+                    cluster.restart(targets.sim, *index);
+                }
+            }
             city.regions.returned.replace(machines);
+        }
+        if let Some((_, fault)) = self.connecting.take_if(|(at, _)| *at <= now) {
+            self.links.repair(fault);
+            self.links.apply(targets.sim, cluster.size());
         }
         let is_poll_due = now >= self.last_poll + POLL_INTERVAL;
         for fault in self.waiting.clone() {
@@ -274,7 +289,10 @@ impl FaultInjector {
                 targets.city.emergencies.note_lost_disk();
                 targets.city.lines.set_known(victims[0], false);
             }
-            Fault::RegionLoss { returns } => victims = self.fail_region(targets, returns),
+            Fault::Clone { is_cut_off, .. } => {
+                victims.push(self.boot_clone(targets, fault, victims[0], is_cut_off));
+            }
+            Fault::RegionLoss(outage) => victims = self.fail_region(targets, outage),
         }
         let whom = names(victims.iter().copied());
         tracing::info!(
@@ -302,22 +320,38 @@ impl FaultInjector {
         Ok(())
     }
 
-    /// Ends all other faults, and stops the machines of the region in use, which it returns. They
-    /// keep their disks if the region `returns`.
-    fn fail_region(&mut self, targets: &mut FaultTargets<'_, '_>, returns: bool) -> Vec<usize> {
+    /// Starts a copy of a machine, and returns its index.
+    fn boot_clone(
+        &mut self,
+        targets: &mut FaultTargets<'_, '_>,
+        fault: usize,
+        original: usize,
+        is_cut_off: bool,
+    ) -> usize {
+        let clone = targets.cluster.add_clone(targets.sim, original);
+        if is_cut_off {
+            let others = targets.cluster.surviving_machines().into_iter();
+            self.links.cut(fault, others.flat_map(|it| [(clone, it), (it, clone)]).collect());
+            self.connecting = Some((targets.now + CLONE_CUT_OFF, fault));
+        }
+        clone
+    }
+
+    /// Ends all other faults, and takes the region in use from its clients. Returns its machines.
+    fn fail_region(&mut self, targets: &mut FaultTargets<'_, '_>, outage: Outage) -> Vec<usize> {
         while let Some(active) = self.active.pop() {
             self.end(targets, active);
         }
         // One of those faults may have replaced a lost machine just now.
         let machines = targets.cluster.surviving_machines();
         for index in &machines {
-            if returns {
-                self.forgotten += targets.cluster.crash(targets.sim, *index, 0);
-            } else {
-                targets.cluster.lose(targets.sim, *index);
+            match outage {
+                Outage::Destroyed => targets.cluster.lose(targets.sim, *index),
+                Outage::PowerCut => self.forgotten += targets.cluster.crash(targets.sim, *index, 0),
+                Outage::Unreachable => targets.sim.partition(name(*index), CITY),
             }
         }
-        targets.city.regions.is_lost.set(true);
+        targets.city.regions.outage.set(Some(outage));
         machines
     }
 
@@ -444,7 +478,9 @@ impl FaultInjector {
                 let index = Self::join(targets);
                 self.append_note(fault, &format!("replaced by {}", name(index)));
             }
-            Fault::RegionLoss { returns } => {
+            Fault::Clone { .. } => self.remove_clone(targets, fault, victims[1], began),
+            Fault::RegionLoss(outage) => {
+                let returns = outage != Outage::Destroyed;
                 self.returning = returns.then_some((targets.now + RETURN_DELAY, victims));
                 cluster.leave_region();
                 self.equality.forget();

@@ -16,6 +16,9 @@ use std::time::Duration;
 /// A node must stop itself when its disk has failed for this long.
 pub(in crate::injector) const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long a clone may run. It asks for 3 s before it gives up.
+const CLONE_STOP_TIMEOUT: Duration = Duration::from_millis(4_500);
+
 impl FaultInjector {
     /// Checks that a node with a failing disk has stopped itself. A node that votes must have
     /// written something, and so noticed the failure. But if its peers are down or behind a slow
@@ -42,6 +45,26 @@ impl FaultInjector {
             let what = format!("{} ran on for {lasted:?} with a failing disk", name(victim));
             targets.city.report_violations([Violation::new("a node whose disk fails stops", what)]);
         }
+    }
+
+    /// Checks that a clone has stopped by itself, if it had the time, and takes it away.
+    pub(in crate::injector) fn remove_clone(
+        &mut self,
+        targets: &mut FaultTargets<'_, '_>,
+        fault: usize,
+        clone: usize,
+        began: Duration,
+    ) {
+        let mut errors = targets.cluster.exit_errors().into_iter();
+        match errors.find(|(machine, _)| *machine == clone) {
+            Some((_, error)) => self.append_note(fault, &error),
+            None if targets.now < began + CLONE_STOP_TIMEOUT => {}
+            None => {
+                let what = format!("{} still runs beside its original", name(clone));
+                targets.city.report_violations([Violation::new("a clone stops", what)]);
+            }
+        }
+        targets.cluster.lose(targets.sim, clone);
     }
 
     /// The two sides of a cut, if they are fully separate and no other fault disturbs the links.
@@ -74,6 +97,13 @@ impl FaultInjector {
         let replicas = targets.cluster.replicas();
         self.equality.compare_replicas(&replicas);
         targets.city.report_violations(self.versions.check(targets.cluster));
+        // No fault of a run sets a disk back, so this is always a false alarm.
+        for node in targets.cluster.running() {
+            if targets.cluster.ledger(node).is_some_and(|ledger| ledger.losses() > 0) {
+                let what = format!("{} reports lost writes", name(node));
+                targets.city.report_violations([Violation::new("no write is lost", what)]);
+            }
+        }
         if !targets.city.opened.get() || targets.city.is_closed() {
             return;
         }
@@ -91,6 +121,7 @@ impl FaultInjector {
                     | Fault::SlowDisk(..)
                     | Fault::HungDisk(_)
                     | Fault::FailingDisk(_)
+                    | Fault::Clone { is_cut_off: true, .. }
             )
         });
         let mut service = targets.city.service.borrow_mut();
@@ -114,7 +145,13 @@ impl FaultInjector {
     pub(in crate::injector) fn healthy(&self, targets: &FaultTargets<'_, '_>) -> Vec<usize> {
         let impairs = |active: &&ActiveFault| {
             matches!(active.what, Fault::Cut(CutShape::Flap(_)))
-                || !matches!(active.what, Fault::Cut(_) | Fault::Drain(_) | Fault::ClockJump(..))
+                || !matches!(
+                    active.what,
+                    Fault::Cut(_)
+                        | Fault::Drain(_)
+                        | Fault::ClockJump(..)
+                        | Fault::Clone { is_cut_off: false, .. }
+                )
         };
         let mut sound = targets.cluster.running();
         sound

@@ -32,19 +32,14 @@ pub fn check(observations: &[Observation], at_end: &AtEnd) -> (Vec<Violation>, u
     (found, lost.restored.len())
 }
 
-/// Checks the payments of a run in which clients moved to another region. `gone_back` are the trips
-/// that the first region served after its return.
+/// Checks the payments of a run in which clients moved to another region.
 ///
 /// The next region obeys all invariants of payments. The first one keeps its own books, which no
 /// client reads. But it may charge only once, and only for a ride that ended there: a region that
 /// returns must not charge a fee for a trip that has gone on elsewhere.
-pub fn check_payments(
-    observations: &[Observation],
-    at_end: &PaymentsAtEnd,
-    gone_back: &BTreeSet<TripId>,
-) -> Vec<Violation> {
+pub fn check_payments(observations: &[Observation], at_end: &PaymentsAtEnd) -> Vec<Violation> {
     let (before, after) = split_at_move(observations);
-    let mut may_be_billed = gone_back.clone();
+    let mut may_be_billed = BTreeSet::new();
     for Observation { operation, .. } in before {
         if let Operation::StepRequested { trip, step: Step::End, .. } = operation {
             may_be_billed.insert(*trip);
@@ -197,10 +192,10 @@ mod tests {
                 accounts: Some(api::Accounts { partitions: Vec::new(), partial: false }),
                 ..PaymentsAtEnd::default()
             };
-            let found = check_payments(&seen, &at_end, &[trip(2)].into());
+            let found = check_payments(&seen, &at_end);
             Vec::from_iter(found.iter().map(Violation::invariant))
         };
-        assert_eq!(verdict(&[1, 2]), Vec::<&str>::new());
+        assert_eq!(verdict(&[1]), Vec::<&str>::new());
         assert_eq!(verdict(&[1, 1, 3]), ["charged once", "charged what is owed"]);
     }
 

@@ -53,6 +53,17 @@ pub struct WriteLoss {
     pub disk_state: DiskState,
 }
 
+/// What happens to a region that its clients lose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    /// All machines are lost for good.
+    Destroyed,
+    /// All machines lose power, and return a little after the clients have left.
+    PowerCut,
+    /// The machines run on, and reach the next region. Only clients lose them, for as long.
+    Unreachable,
+}
+
 /// One fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
@@ -99,10 +110,13 @@ pub enum Fault {
     /// A machine loses its disks, and starts again with the same flags. It must join under a new
     /// id.
     Blank(NodeSelector),
-    /// The region in use loses all machines, and an operator takes its city in the next one. At the
-    /// end, all clients go there. If the region `returns`, it does so a little later, with its
-    /// disks.
-    RegionLoss { returns: bool },
+    /// A copy of a machine boots beside it, and must stop by itself. If it `is_cut_off` at first,
+    /// it cannot ask anybody at its start. No other fault runs meanwhile, because a copy may
+    /// rightly take the place of an original that is off.
+    Clone { of: NodeSelector, is_cut_off: bool },
+    /// Clients lose the region in use, and an operator takes its city in the next one. At the end,
+    /// all clients go there.
+    RegionLoss(Outage),
 }
 
 /// The kind of a fault, for counts and flags.
@@ -135,6 +149,7 @@ pub enum Kind {
     Drain,
     Wipe,
     Blank,
+    Clone,
     #[value(skip)]
     RegionLoss,
 }
@@ -154,7 +169,7 @@ impl Kind {
             Self::Crash | Self::CrashInSync => 10,
             Self::Pause | Self::Isolate | Self::Halves | Self::Wipe => 6,
             Self::PowerLoss | Self::MajorityLoss => 3,
-            Self::SlowDisk | Self::HungDisk | Self::ClockAtStart => 2,
+            Self::SlowDisk | Self::HungDisk | Self::ClockAtStart | Self::Clone => 2,
             _ => 4,
         }
     }
@@ -207,7 +222,8 @@ impl Fault {
             Self::Drain(_) => Kind::Drain,
             Self::Wipe(_) => Kind::Wipe,
             Self::Blank(_) => Kind::Blank,
-            Self::RegionLoss { .. } => Kind::RegionLoss,
+            Self::Clone { .. } => Kind::Clone,
+            Self::RegionLoss(_) => Kind::RegionLoss,
         }
     }
 
@@ -235,12 +251,13 @@ impl Fault {
             | Self::ClockAtStart(whom, _)
             | Self::Drain(whom)
             | Self::Wipe(whom)
+            | Self::Clone { of: whom, .. }
             | Self::Blank(whom) => Some(*whom),
             Self::PowerLoss(_)
             | Self::MajorityLoss(_)
             | Self::Cut(CutShape::Ring)
             | Self::Join
-            | Self::RegionLoss { .. } => None,
+            | Self::RegionLoss(_) => None,
         }
     }
 }

@@ -53,7 +53,7 @@ pub enum Feature {
     LongFault,
     /// The default policy in real time, for five minutes on three nodes
     Unscaled,
-    /// The first of two regions fails, and may return after the second has taken its city
+    /// The first of two regions fails or is lost by phones, and may return after a takeover
     TwoRegions,
 }
 

@@ -1,6 +1,6 @@
 //! The plan of a run, as a pure function of its seed.
 
-use crate::plan::fault::{CutShape, DiskState, Fault, Kind, NodeSelector, WriteLoss};
+use crate::plan::fault::{CutShape, DiskState, Fault, Kind, NodeSelector, Outage, WriteLoss};
 use crate::plan::feature::{EXCLUSIONS, Feature};
 use crate::plan::options::Options;
 use crate::random::SeededRng;
@@ -375,8 +375,13 @@ fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
         Kind::Drain => (Fault::Drain(whom), 4_000..10_000),
         Kind::Wipe => (Fault::Wipe(whom), 200..2_000),
         Kind::Blank => (Fault::Blank(whom), 1_000..5_000),
+        // A clone asks for 3 s before it gives up.
+        Kind::Clone => (Fault::Clone { of: whom, is_cut_off: rng.percent(50) }, 4_500..5_000),
         // The takeover probes the lost region for 3 s.
-        Kind::RegionLoss => (Fault::RegionLoss { returns: rng.percent(50) }, 3_000..4_000),
+        Kind::RegionLoss => {
+            let outages = [Outage::Destroyed, Outage::PowerCut, Outage::Unreachable];
+            (Fault::RegionLoss(rng.choose(&outages)), 3_000..4_000)
+        }
     };
     (fault, rng.ms(lasts))
 }

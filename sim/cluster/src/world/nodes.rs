@@ -142,6 +142,7 @@ impl Disks {
 pub struct Machine {
     index: usize,
     region: usize,
+    is_clone: bool,
     plan: Rc<ClusterSpec>,
     /// The machines in its `--seeds`.
     seeds: Vec<usize>,
@@ -279,17 +280,37 @@ impl Cluster {
         self.add_to(self.region.get(), self.first_of(self.region.get()), sim)
     }
 
+    /// Starts a copy of a machine as it would be after a power cut. It has an address of its own,
+    /// and no list of a region's machines has it. Returns its index.
+    pub fn add_clone(&self, sim: &mut turmoil::Sim<'_>, original: usize) -> usize {
+        let original = Rc::clone(&self.machine(original));
+        let [log, snapshots, incidents] =
+            original.disks.borrow().all().map(MemoryDisk::after_crash);
+        let clone = Machine {
+            is_clone: true,
+            disks: RefCell::new(Disks { log, snapshots, incidents }),
+            starts: original.starts.clone(),
+            ..self.new_machine(original.region, original.seeds.clone())
+        };
+        self.start_machine(clone, sim)
+    }
+
     /// The machines that bootstrap the cluster of a region.
     pub fn first_of(&self, region: usize) -> Vec<usize> {
         (region * self.plan.initial_nodes..(region + 1) * self.plan.initial_nodes).collect()
     }
 
     fn add_to(&self, region: usize, seeds: Vec<usize>, sim: &mut turmoil::Sim<'_>) -> usize {
+        self.start_machine(self.new_machine(region, seeds), sim)
+    }
+
+    fn new_machine(&self, region: usize, seeds: Vec<usize>) -> Machine {
         let index = self.size();
         assert!(index < MACHINES_MAX, "more than MACHINES_MAX machines");
-        let machine = Rc::new(Machine {
+        Machine {
             index,
             region,
+            is_clone: false,
             plan: Rc::clone(&self.plan),
             seeds,
             disks: RefCell::default(),
@@ -303,7 +324,11 @@ impl Cluster {
             on: Cell::new(true),
             lost: Cell::new(false),
             exit_errors: RefCell::default(),
-        });
+        }
+    }
+
+    fn start_machine(&self, machine: Machine, sim: &mut turmoil::Sim<'_>) -> usize {
+        let (index, machine) = (machine.index, Rc::new(machine));
         self.machines.borrow_mut().push(Rc::clone(&machine));
         sim.host(name(index), move || Rc::clone(&machine).run());
         index
@@ -363,7 +388,9 @@ impl Cluster {
     /// The machines of a region with a certain property.
     fn of(&self, region: usize, what: impl Fn(&Machine) -> bool) -> Vec<usize> {
         let machines = self.machines.borrow();
-        let those = machines.iter().filter(|machine| machine.region == region && what(machine));
+        let those = machines
+            .iter()
+            .filter(|machine| machine.region == region && !machine.is_clone && what(machine));
         those.map(|machine| machine.index).collect()
     }
 
@@ -512,7 +539,7 @@ impl Cluster {
 
     /// Whether the state of a machine's replicas counts.
     fn is_observed(&self, machine: &Machine) -> bool {
-        machine.on.get() && machine.region == self.region.get()
+        machine.on.get() && !machine.is_clone && machine.region == self.region.get()
     }
 
     /// The replica states that each running node reports.

@@ -12,6 +12,7 @@ mod archive;
 mod budget;
 mod cell_replicas;
 mod clocks;
+mod clones;
 mod counts;
 mod defaults;
 mod expiry;

@@ -7,6 +7,7 @@ mod world;
 use crate::{run_checked, seeds};
 use futures_util::future::join_all;
 use sim_cluster::clients::{ms, poll_until};
+use sim_cluster::world::hosts::http;
 use std::time::Duration;
 use tokio::time::sleep;
 use world::{Driver, Node, Ride, World, simulate};
@@ -210,22 +211,116 @@ fn a_false_alarm_loses_no_trip_and_doubles_no_bill() {
 }
 
 #[test]
-fn a_phone_that_comes_only_after_the_return_is_sent_back_and_ends_its_trip_there() {
+fn a_phone_that_comes_only_after_the_return_brings_its_trip_and_ends_it_once() {
     simulate(1, async |world| {
         let World { one, two, .. } = world;
         let Ride { rider, driver, booking, trip } = world.assigned_ride().await;
         world.fail_over().await;
         world.restart(one).await;
+        driver.back_up(two).await;
+        assert_eq!(rider.get(one, &format!("/v1/bookings/{booking}")).await.redirect(), Some(2));
+        driver.drive(two, &trip, &["arrive", "start"]).await;
+        assert_eq!(driver.step(one, &trip, "start").await.redirect(), Some(2));
+        driver.step(two, &trip, "end").await.ok();
+        one.wait_for_status(&booking, "COMPLETED").await;
+        assert_eq!([one.has_billed(&trip).await, two.has_billed(&trip).await], [false, true]);
+    });
+}
+
+#[test]
+fn a_region_that_only_phones_lose_is_reported_and_is_fenced_only_on_request() {
+    simulate(1, async |world| {
+        let World { one, two, .. } = world;
+        let outages = async || {
+            sleep(Duration::from_secs(9)).await; // a poll interval, and a probe
+            let names = ["hansom_region_down_cities", "hansom_region_unreachable_cities"];
+            join_all(names.map(|name| two.metric(name, &[]))).await
+        };
+        world.set_url_for_phones(&format!("http://{}", http(one.0))).await;
+        assert_eq!(outages().await, [0.0, 0.0]);
+        let (Ride { driver, booking, trip, .. }, bob) =
+            tokio::join!(world.assigned_ride(), world.rider("bob"));
+        driver.drive(one, &trip, &["start"]).await;
+        // Nothing listens there: the balancer has failed, or a firewall blocks the probe.
+        world.set_url_for_phones(&format!("http://{}:443", http(one.0).ip())).await;
+        assert_eq!(outages().await, [0.0, 1.0]);
+        assert_eq!(two.get("/v1/regions?probe=true").await.ok()["health"]["1"], "UNREACHABLE");
+
+        let waiting = bob.book(one).await;
+        world.faults.inject(|sim, _| sim.partition("n1", "visitor")).await;
+        assert_eq!(two.take_city().await, [0; 0], "that probe decides nothing");
         let refused = driver.try_back_up(two).await.unwrap_err().to_string();
         assert!(refused.contains("region 1 still serves"), "{refused}");
-        let path = format!("/v1/bookings/{booking}");
-        assert_eq!(rider.get(two, &path).await.redirect(), Some(1));
-        rider.get(one, &path).await.ok();
-        driver.drive(one, &trip, &["arrive", "start"]).await;
-        driver.step(one, &trip, "end").await.ok();
-        assert!(one.has_billed(&trip).await);
+        assert_eq!(two.take_city_with("?fence=true").await, [1]);
         driver.back_up(two).await;
-        assert_eq!(two.trip(&trip).await.redirect(), Some(1), "region 2 never had it");
+        driver.drive(two, &trip, &["end"]).await;
+        assert_eq!(outages().await, [0.0, 0.0]);
+
+        world.faults.inject(|sim, _| sim.repair("n1", "visitor")).await;
+        one.wait_for_status(&booking, "COMPLETED").await;
+        assert_eq!([one.has_billed(&trip).await, two.has_billed(&trip).await], [false, true]);
+        assert_eq!(one.booking(&waiting).await.ok()["cancellation_reason"], "OUTDATED");
+    });
+}
+
+#[test]
+fn a_take_with_a_clock_that_was_a_day_ahead_does_not_switch_later_fences_off() {
+    simulate(1, async |world| {
+        let World { one, two, .. } = world;
+        let (ada, eve) = tokio::join!(world.rider("ada"), world.driver("eve"));
+        world.restart_with_clock(two, 24).await;
+        two.take_city().await;
+        one.wait_for_move(2).await; // although the clocks differ
+        world.restart_with_clock(two, 0).await;
+        one.take_city().await;
+        two.wait_for_move(1).await;
+
+        eve.go_online(one).await.ok();
+        let lost = ada.book(one).await;
+        world.fail_over().await;
+        world.restart(one).await;
+        expect_no_offer(&eve, one).await;
+        assert_eq!(one.booking(&lost).await.ok()["cancellation_reason"], "OUTDATED");
+    });
+}
+
+#[test]
+fn a_stale_trip_costs_no_fee_and_ends_by_itself_only_if_nobody_drives_it() {
+    simulate(1, async |world| {
+        let one = world.one;
+        let cancelled = world.assigned_ride().await;
+        let abandoned = world.assigned_ride().await;
+        let driven = world.assigned_ride().await;
+        let started = world.assigned_ride().await;
+        started.driver.drive(one, &started.trip, &["start"]).await;
+        world.fail_over().await;
+        world.restart(one).await;
+        one.take_city().await;
+        let drive_for = async |minutes| {
+            for _ in 0..minutes * 3 {
+                driven.driver.look_for_offer(one).await;
+                cancelled.driver.look_for_offer(one).await;
+                sleep(Duration::from_secs(20)).await;
+            }
+        };
+        let status = async |ride: &Ride| one.trip(&ride.trip).await.ok()["status"].take();
+
+        drive_for(3).await;
+        let path = format!("/v1/policies/cancellation-fee?trip_id={}", cancelled.trip);
+        assert_eq!(cancelled.rider.get(one, &path).await.ok()["fee_minor"], 0);
+        cancelled.rider.cancel(one, &cancelled.booking).await.ok();
+        assert!(!one.has_billed(&cancelled.trip).await);
+
+        drive_for(6).await;
+        assert_eq!(status(&abandoned).await, "DRIVER_ASSIGNED");
+        drive_for(3).await;
+        assert_eq!(status(&abandoned).await, "CANCELLED");
+        assert!(!one.has_billed(&abandoned.trip).await);
+        abandoned.rider.book(one).await;
+        assert_eq!(
+            [status(&driven).await, status(&started).await],
+            ["DRIVER_ASSIGNED", "IN_PROGRESS"]
+        );
     });
 }
 

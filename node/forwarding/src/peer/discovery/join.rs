@@ -169,9 +169,11 @@ impl Discovery {
                 }
                 Ok(ProbeResponse::Joined(Err(rejected))) => rejected.to_string(),
                 Ok(ProbeResponse::Retry(why)) => why,
-                Ok(ProbeResponse::Status(_) | ProbeResponse::Strength(_)) => {
-                    "its response is of another kind".to_owned()
-                }
+                Ok(
+                    ProbeResponse::Status(_)
+                    | ProbeResponse::Strength(_)
+                    | ProbeResponse::Located(_),
+                ) => "its response is of another kind".to_owned(),
                 Err(error) => format!("it {error}"),
             };
             reasons.push(format!("the member at {at} cannot let this node join: {why}"));

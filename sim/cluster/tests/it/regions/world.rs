@@ -17,7 +17,7 @@ use sim_harness::clients::addresses::NodeAddresses;
 use std::sync::Arc;
 use std::time::Duration;
 
-const LONGEST: Duration = Duration::from_mins(5);
+const LONGEST: Duration = Duration::from_mins(20);
 
 /// Runs a story in two regions with `nodes` nodes each. Region 1 serves city 1.
 pub(super) fn simulate(nodes: usize, story: impl AsyncFnOnce(World) + Send + 'static) {
@@ -75,6 +75,23 @@ impl World {
     pub(super) async fn restart(&self, node: Node) {
         self.faults.restart(node.0).await;
         poll_until("the node serves", async || node.get("/v1/trips").await.if_ok()).await;
+    }
+
+    /// Gives region 1 a URL for phones, in two regions of one node each.
+    pub(super) async fn set_url_for_phones(&self, url: &str) {
+        let one = json!({ "nodes": [http(self.one.0)], "phones": [url] });
+        let regions = json!({ "1": one, "2": { "nodes": [http(self.two.0)] } });
+        let file = json!({ "regions": regions, "cities": { "1": [1, 2] } });
+        for node in [self.one, self.two] {
+            node.send(None, "PUT", "/v1/regions", file.to_string()).await.ok();
+        }
+    }
+
+    /// Restarts a node whose clock is wrong by so many hours.
+    pub(super) async fn restart_with_clock(&self, node: Node, hours: i64) {
+        self.faults.crash(node.0).await;
+        self.faults.inject(move |_, cluster| cluster.set_clock(node.0, hours * 3_600_000)).await;
+        self.restart(node).await;
     }
 
     /// Cuts or repairs the link between two regions of one node each.
@@ -168,7 +185,12 @@ impl Node {
 
     /// Lets the region of this node take the city. Returns the regions that this move has fenced.
     pub(super) async fn take_city(self) -> Vec<u16> {
-        let taken = self.post(None, "/v1/regions/cities/1/take", json!({})).await.ok();
+        self.take_city_with("").await
+    }
+
+    pub(super) async fn take_city_with(self, query: &str) -> Vec<u16> {
+        let path = format!("/v1/regions/cities/1/take{query}");
+        let taken = self.post(None, &path, json!({})).await.ok();
         let taken: api::Regions = serde_json::from_value(taken).expect("the regions");
         let fences = taken.fences.get(&1).into_iter().flatten();
         let new = fences.filter(|(_, epoch)| **epoch == taken.serving[&1].epoch);
