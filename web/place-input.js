@@ -107,13 +107,19 @@ class PlaceInput {
         this.#close();
     }
 
-    /** Takes an exact position at once, and then finds its name. @param {LatLng} at */
-    async locate({ lat, lng }) {
-        this.#choose({ lat, lng, address: coordinates({ lat, lng }) });
+    /**
+     * Takes an exact position at once, and then finds its name.
+     * @param {LatLng} at
+     * @param {string} [words] what a caller calls the place, which helps the driver to find it
+     */
+    async locate({ lat, lng }, words) {
+        const choose = (/** @type {string} */ name) =>
+            this.#choose({ lat, lng, address: words ? `${words} (${name})` : name });
+        choose(coordinates({ lat, lng }));
         const { signal } = this.#searching;
         this.#search = this.#options.search({ near: { lat, lng } }, signal).then(
             ({ places: [named] }) => {
-                if (named && !signal.aborted) this.#choose({ lat, lng, address: named.address });
+                if (named && !signal.aborted) choose(named.address);
             },
             // The coordinates are a valid address.
             () => {},

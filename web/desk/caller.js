@@ -13,6 +13,8 @@ const TYPING_MS = 250;
 /** The fewest digits of a number that is searched for, and of one that is registered. */
 const SEARCHED_MIN = 4;
 const NUMBER_MIN = 6;
+/** A pasted number may have any kind of dash, and invisible marks for the direction of the text. */
+const NUMBER = /^[\d\s+().\p{Dash}\p{Default_Ignorable_Code_Point}]+$/u;
 /** So many different rides are offered, from so many bookings. */
 const RIDES = 5;
 const BOOKINGS = 20;
@@ -274,7 +276,7 @@ export class Caller {
 const briefly = (place) => addressOf(place).replace(/(?<=\p{L}.*), \D+$/u, '');
 
 /** Returns the number of digits of a phone number, or 0 if the text is none. @param {string} text */
-const digitsOf = (text) => (/^[\d\s+().-]+$/.test(text) ? text.replace(/\D/g, '').length : 0);
+const digitsOf = (text) => (NUMBER.test(text) ? text.replace(/\D/g, '').length : 0);
 
 /** Returns false for a user of the app, who may have entered any name and number. @param {Rider} rider */
 const isConfirmed = ({ external_id }) => !external_id;

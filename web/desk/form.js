@@ -24,6 +24,14 @@ import { dateOf, dayAndTime, dayOf, examples, pickupsAt } from './when.js';
 const STOPS_MAX = 3;
 /** A price is requested after this pause in typing, in milliseconds. */
 const TYPING_MS = 200;
+/** The most calls that wait for the form. Whoever called before those has hung up. */
+const WAITING_CALLERS_MAX = 5;
+/**
+ * The numbers that called while the form had another booking, the oldest first. They stay while another page
+ * is open. @type {string[]}
+ */
+const waitingCallers = [];
+
 /** The form's words for fields that the API names otherwise. @type {Record<string, string>} */
 const LABELS = {
     pickup_at: 'When',
@@ -90,6 +98,7 @@ export class BookingForm {
     #price = h('div', { class: 'quote', 'aria-live': 'polite' });
     #title = h('h2', { id: 'new-booking' });
     #dates = h('p', { class: 'dates' });
+    #waiting = h('div', { class: 'result', role: 'status' });
     #result = h('div', { class: 'result', role: 'status' });
     #submit = h('button', { type: 'submit', class: 'primary' });
     element = h(
@@ -106,7 +115,7 @@ export class BookingForm {
             ),
         ),
         this.#fields,
-        h('footer', this.#result, this.#dates, this.#price, this.#submit),
+        h('footer', this.#waiting, this.#result, this.#dates, this.#price, this.#submit),
     );
     /**
      * The prices that are shown, and for which request.
@@ -126,8 +135,6 @@ export class BookingForm {
     /** @type {Edited | null} */
     #edited = null;
     #isSending = false;
-    /** The number of a call that came while the form had another one. */
-    #nextCaller = '';
     send = single(() => this.#send());
 
     /** @param {Desk} desk */
@@ -175,8 +182,8 @@ export class BookingForm {
         show(this.#result);
         this.#desk.pin(null);
         this.#fill(start?.draft ?? { places: [null, null], values: {} });
-        this.#caller.set(start?.caller ?? this.#nextCaller, start?.rider);
-        if (!start) this.#nextCaller = '';
+        this.#caller.set(start?.caller ?? waitingCallers.shift() ?? '', start?.rider);
+        this.#showWaitingCallers();
         if (this.#edited) this.#edited.before ??= this.#besidesWay();
         (this.#isAboard() ? this.#destination : start?.rider ? this.#pickup : this.#caller).input.focus();
     }
@@ -184,9 +191,16 @@ export class BookingForm {
     /** Takes the number of a call. It waits if the form has a half-typed booking. @param {string} number */
     takeCall(number) {
         const isBegun = [this.#caller, ...this.#places()].some(({ input }) => input.value);
-        this.#nextCaller = number;
-        if (!isBegun) return this.begin();
-        show(this.#result, h('p', `${number} is calling. They come next, after this booking or Alt+N.`));
+        if (!waitingCallers.includes(number)) waitingCallers.push(number);
+        waitingCallers.splice(0, waitingCallers.length - WAITING_CALLERS_MAX);
+        if (isBegun) this.#showWaitingCallers();
+        else this.begin();
+    }
+
+    #showWaitingCallers() {
+        const calling = `${waitingCallers.join(', ')} ${waitingCallers.length > 1 ? 'are' : 'is'} calling.`;
+        const note = h('p', `${calling} They come next, after this booking or Alt+N.`);
+        show(this.#waiting, waitingCallers.length ? note : null);
     }
 
     #isAboard() {
@@ -277,7 +291,8 @@ export class BookingForm {
             },
             onpin: () =>
                 this.#desk.pin((at) => {
-                    void field.locate(at);
+                    void field.locate(at, field.value ? '' : field.input.value.trim());
+                    show(this.#result);
                     this.#focusAfter(field.input);
                 }),
         });

@@ -90,6 +90,7 @@ export type LiveJobs = Schemas['LiveJobs'];
 export type LiveJob = Schemas['LiveJob'];
 export type ListedDriver = Schemas['ListedDriver'];
 export type BookingsPage = Schemas['BookingsPage'];
+export type PastTrip = Schemas['PastTrip'];
 export type TripsPage = Schemas['TripsPage'];
 export type Partitions = Schemas['Partitions'];
 export type Cluster = Schemas['Cluster'];

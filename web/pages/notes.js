@@ -1,7 +1,7 @@
 // What staff have noted about a rider or driver, such as a complaint.
 
 /** @import { Url } from '../url.js' */
-/** @import { StaffNotes } from '../dev/types' */
+/** @import { Booking, PastTrip, StaffNotes } from '../dev/types' */
 
 import { get, request } from '../api.js';
 import { h } from '../dom.js';
@@ -12,8 +12,9 @@ import { card, change, filled, link } from '../ui.js';
  * Returns the card with a person's notes, and the button that adds one.
  * @param {Url<'/v1/riders/{id}' | '/v1/drivers/{id}'>} person
  * @param {AbortSignal} signal
+ * @param {() => string | undefined} [zone] a driver's time zone. A rider's bookings each have their own
  */
-export function notesCard(person, signal) {
+export function notesCard(person, signal, zone) {
     const list = h('div');
     const again = filled(list, signal, async () => {
         /** @type {StaffNotes} */
@@ -34,15 +35,21 @@ export function notesCard(person, signal) {
         );
     });
     const add = async () => {
-        /** @type {{ bookings: { booking_id: string, created_at_ms?: number, ended_at_ms?: number }[] }} */
+        /** @type {{ bookings: (Booking | PastTrip)[] }} */
         const { bookings } = await get(person.join('/bookings', { limit: 20 }), { signal }).catch(() => ({
             bookings: [],
         }));
         /** @type {[string, string][]} */
-        const rides = bookings.map((it) => [it.booking_id, time(it.created_at_ms ?? it.ended_at_ms ?? 0)]);
+        const rides = bookings.map((it) => {
+            const [when, where] =
+                'ended_at_ms' in it
+                    ? [time(it.ended_at_ms, zone?.()), it.pickup_address]
+                    : [time(it.created_at_ms, it.time_zone ?? undefined), it.pickup.address];
+            return [it.booking_id, where ? `${when}, from ${where}` : when];
+        });
         const done = await change({
             title: 'Add a note?',
-            text: 'All staff can read it, and nobody can change it.',
+            text: 'Dispatchers, support and operators can read it. Nobody can change it.',
             button: 'Save the note',
             fields: [
                 { name: 'text', label: 'What has happened', max: 280 },

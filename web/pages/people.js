@@ -489,7 +489,7 @@ async function driver({ main, signal, id }) {
     );
     // The focus may be in the trips, so they do not move when the rest is drawn again.
     const past = h('section', { class: 'card' }, h('h2', 'Trips'), trips);
-    const [top, notes] = [h('div'), notesCard(path, signal)];
+    const [top, notes] = [h('div'), notesCard(path, signal, () => zoneOf(known?.[0].city_id ?? 0))];
     /** @typedef {[Driver, Eligibility, DriverMeta | 'silent' | null]} Known */
     /** @type {Known | null} */
     let known = null;
@@ -563,7 +563,12 @@ async function driver({ main, signal, id }) {
                             ['Banned', banned(person.banned_until_ms, eligibility)],
                             ['Balance', balanceText(person.balances)],
                             ['Held', held(person.balances)],
-                            ['Money', h('a', { href: `#/reports/statement/${id}` }, 'Statement')],
+                            [
+                                'Money',
+                                hasRole('support') || hasRole('accountant')
+                                    ? h('a', { href: `#/reports/statement/${id}` }, 'Statement')
+                                    : null,
+                            ],
                         ]),
                     ),
                     card(

@@ -285,7 +285,7 @@ impl Gazetteer {
         let (text, unit) = abbreviations::split_unit(text);
         let mut typed = words(&text);
         let unread = typed.split_off(typed.len().min(WORDS_MAX));
-        let mut results = Self::search_words(indexes, typed, options);
+        let mut results = Self::search_words(indexes, &text, typed, options);
         if unread.is_empty() {
             Self::add_corners(indexes, &text, options, &mut results);
         }
@@ -302,6 +302,7 @@ impl Gazetteer {
     /// beginning of a street.
     fn search_words(
         indexes: &[&Self],
+        text: &str,
         typed: Vec<String>,
         options: SearchOptions<'_>,
     ) -> Vec<Found> {
@@ -313,14 +314,20 @@ impl Gazetteer {
         let (before, mut after) = (&typed[..run.start], &typed[run.end..]);
         // The map may have only the first part of what was typed, as `NP20` of `NP20 4AB`.
         let mut unmatched = Vec::new();
-        if after.first().is_some_and(|next| is_number(next)) && index.postcodes.may_go_on(postcode)
-        {
+        if after.first().is_some_and(|next| index.postcodes.may_go_on(postcode, next)) {
             let tail;
             (tail, after) = after.split_at(
                 after.iter().take(2).take_while(|it| it.len() <= 2 || is_number(it)).count(),
             );
             unmatched = tail.to_vec();
         }
+        // Letters from abroad put the country in front, as in `FI-00100`.
+        let is_country = matches!(before, [code] if code.len() <= 2 && !is_number(code));
+        let before = if is_country && text.contains(&format!("-{}", typed[run.start])) {
+            &[]
+        } else {
+            before
+        };
         let rest = [before, after].concat();
         let area = index.localities.area_at(postcode.centre(), "");
         let is_own_town = |word: &String| {
@@ -330,7 +337,11 @@ impl Gazetteer {
                 .any(|it| index.localities.all[*it].named.contains(word))
         };
         let number: Vec<String> = rest.iter().filter(|word| !is_own_town(word)).cloned().collect();
-        if is_house_number(&number) {
+        // Some maps have more in a house's number, as in `23, Bayside Mall`.
+        let is_mapped = || {
+            entries::houses_with(postcode, &index.entries).any(|(_, house)| house.words == number)
+        };
+        if is_house_number(&number) || is_number(&number[0]) && is_mapped() {
             let mut results =
                 entries::results_for_postcode(postcode, &index.entries, &number, options);
             results.retain(|found| (options.serves)(found.at));

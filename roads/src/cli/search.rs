@@ -67,7 +67,7 @@ pub(crate) struct TemplateResults {
     form: &'static str,
     /// The samples for which the map has all its parts.
     pub(crate) tried: usize,
-    /// How many were the first result, and `approximate` just if the form has unknown words.
+    /// How many were the first result, and were doubted just if the form has unknown words.
     pub(crate) first: usize,
 }
 
@@ -212,9 +212,11 @@ pub(crate) fn measure(
         {
             let Some(text) = fill_form(form, sample, &mut rng) else { continue };
             let is_right = |it: &Found| {
+                // A long street is approximate however it is typed.
+                let is_doubted = if is_house { it.approximate } else { !it.unmatched.is_empty() };
                 is_named(it)
                     && metres(it.at, wanted.at) <= within_m
-                    && it.approximate == (wanted.approximate || form.contains(char::is_lowercase))
+                    && is_doubted == form.contains(char::is_lowercase)
             };
             *tried += 1;
             *first += usize::from(search(&text).first().is_some_and(is_right));
@@ -226,8 +228,10 @@ pub(crate) fn measure(
     }
     let addresses: Vec<_> = index.postcode_samples().collect();
     for (has_number, results) in [false, true].into_iter().zip(&mut quality.postcodes) {
+        // Some maps have a district or a building's name in place of the number.
+        let is_number = |text: &str| text.starts_with(|it: char| it.is_ascii_digit());
         let fitting: Vec<_> =
-            addresses.iter().filter(|it| !has_number || !it.2.is_empty()).collect();
+            addresses.iter().filter(|it| !has_number || is_number(it.2)).collect();
         for (postcode, at, number) in fitting.sample(&mut rng, samples) {
             let text =
                 if has_number { format!("{number} {postcode}") } else { (*postcode).to_owned() };

@@ -75,6 +75,7 @@ await scenario({ nodes: 3, settings: { policy: { ...PATIENT, booking_ttl_ms: 4_0
     await desk.see('Booked for Caller 0144.');
     const { bookings } = await stage.api('GET', '/v1/bookings');
     assert.equal(bookings.filter(({ rider_name }) => rider_name === 'Caller 0144').length, 1);
+    await desk.see('qqqq (', '.jobs');
 
     // The dispatcher offers a job to a driver whom the search does not reach.
     const far = { lat: PLACES.station.lat + 0.2, lng: PLACES.station.lng };

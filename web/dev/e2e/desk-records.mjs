@@ -27,10 +27,18 @@ await scenario({}, async (stage) => {
 
     await call('+358405550177');
     await desk.see('+358405550177 is calling');
+    await call('+358405550178');
+    await desk.see('+358405550177, +358405550178 are calling');
     assert.deepEqual(await texts(), typed);
     await desk.audit('desk-next-caller');
     await desk.keys('Alt+n');
     await desk.until(`document.querySelector('[name=caller]').value === '+358405550177'`);
+    await desk.see('+358405550178 is calling');
+    await desk.keys('Alt+n');
+    // A number that was copied from a phone's contacts.
+    await call(encodeURIComponent('\u202a+358 40 555\u20110179\u202c'));
+    await desk.keys('Alt+n');
+    await desk.see('New caller', '.caller');
 
     await desk.run(`location.hash = '#/drivers'`);
     await desk.see('Ends in 10 days');

@@ -244,6 +244,18 @@ pub(super) fn of_map(features: &[Feature], localities: &Localities) -> (Vec<Entr
     (entries, postcodes)
 }
 
+/// Returns the houses that have a postcode, each with its street.
+pub(super) fn houses_with<'a>(
+    postcode: &'a Postcode,
+    entries: &'a [Entry],
+) -> impl Iterator<Item = (&'a Entry, &'a House)> + Clone {
+    postcode.members.iter().filter_map(|(_, house)| {
+        let (street, house) = (*house)?;
+        let street = &entries[street as usize];
+        Some((street, &street.houses[house as usize]))
+    })
+}
+
 /// Returns the results for a postcode and a house number, which may be empty. If that names
 /// one house, it is the only result. Otherwise the area comes first, as a guessed pin, because
 /// people take a first result without a look.
@@ -253,11 +265,7 @@ pub(super) fn results_for_postcode(
     number: &[String],
     SearchOptions { near, order, .. }: SearchOptions<'_>,
 ) -> Vec<Found> {
-    let houses = postcode.members.iter().filter_map(|(_, house)| {
-        let (street, house) = (*house)?;
-        let street = &entries[street as usize];
-        Some((street, &street.houses[house as usize]))
-    });
+    let houses = houses_with(postcode, entries);
     let fitting = houses.clone().filter(|(_, house)| house.words == number);
     let mut results: Vec<Found> = fitting
         .map(|(street, house)| {

@@ -13,6 +13,8 @@ use std::ops::Range;
 const POSTCODE_WORDS_MAX: usize = 6;
 /// Shorter values are mistakes of the map, such as a house number in the wrong tag.
 const POSTCODE_LEN_MIN: usize = 4;
+/// A shorter number after a postcode is that of a house.
+const EXTENSION_LEN_MIN: usize = 3;
 /// A place within this distance of an address with a postcode may have it too, in metres.
 const NEIGHBOUR_RADIUS_M: f64 = 1_000.0;
 
@@ -48,12 +50,14 @@ impl Postcodes {
         }
     }
 
-    /// Returns true if a number after this postcode may be a further part of it: the map has longer
-    /// ones that begin like it, or it is a single number, as in the United States' `21201-1234`.
-    pub(super) fn may_go_on(&self, postcode: &Postcode) -> bool {
+    /// Returns true if the word after a postcode may be a further part of it: the map has longer
+    /// ones that begin like it, or both are long numbers, as in the United States' `21201-1234`.
+    pub(super) fn may_go_on(&self, postcode: &Postcode, word: &str) -> bool {
         let key = words(&postcode.name).concat();
-        let next = self.0.range(key.clone()..).nth(1);
-        postcode.word_count == 1 || next.is_some_and(|(longer, _)| longer.starts_with(&key))
+        let has_longer =
+            self.0.range(key.clone()..).nth(1).is_some_and(|it| it.0.starts_with(&key));
+        let is_extension = postcode.word_count == 1 && word.len() >= EXTENSION_LEN_MIN;
+        is_number(word) && (has_longer || is_extension)
     }
 
     /// Returns the longest run of words that is a postcode, and of those the last. Within a longer
