@@ -3,6 +3,7 @@
 use super::{FaultInjector, FaultTargets};
 use crate::invariants::progress::{self, OpenWork, Records};
 use crate::plan::schedule::PARTITIONS;
+use crate::world::actor_panics::ActorPanics;
 use crate::world::nodes::Cluster;
 use crate::world::replicas::Replicas;
 use domain::machine::Machine;
@@ -93,6 +94,8 @@ impl FaultInjector {
             let ((a, term), (b, _)) = (*own?, *other?);
             (links.delivers(a, b) && links.delivers(b, a)).then_some(term)
         };
+        let restarts = targets.cluster.actor_panics().map_or(0, ActorPanics::count_in_offer_actors);
+        self.progress.credit_restarts(restarts, &open);
         targets.city.report_violations(self.progress.sample(SAMPLE_INTERVAL, &open, term));
     }
 }

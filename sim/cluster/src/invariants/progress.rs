@@ -60,16 +60,17 @@ pub struct OpenWork {
     work: Work,
     /// The slot of the record whose actor does the work, and that of its counterpart.
     pub slots: [Slot; 2],
-    limit: Duration,
+    /// Zero unless the work is an offer.
+    time_to_answer: Duration,
 }
 
 impl OpenWork {
     const fn new(work: Work, slots: [Slot; 2]) -> Self {
-        Self { work, slots, limit: TIMEOUT }
+        Self { work, slots, time_to_answer: Duration::ZERO }
     }
 
     fn for_offer(work: Work, slots: [Slot; 2], offer: &Offer) -> Self {
-        Self { work, slots, limit: TIMEOUT + Duration::from_millis(offer.ttl_ms.into()) }
+        Self { work, slots, time_to_answer: Duration::from_millis(offer.ttl_ms.into()) }
     }
 }
 
@@ -155,6 +156,7 @@ pub struct Progress {
     /// The term of each work's leader, and the time on its stopwatch.
     stopwatches: BTreeMap<Work, (u64, Duration)>,
     watched: BTreeMap<String, Watched>,
+    restarts: usize,
 }
 
 impl Progress {
@@ -169,7 +171,7 @@ impl Progress {
         let before = std::mem::take(&mut self.stopwatches);
         let mut violations = Vec::new();
         for one in open {
-            let OpenWork { work, limit, .. } = *one;
+            let (work, limit) = (one.work, TIMEOUT + one.time_to_answer);
             let watched = self.watched.entry(work.kind().to_owned()).or_default();
             let stopwatch = match (before.get(&work).copied(), term(one)) {
                 (Some((known, took)), Some(term)) if known == term => {
@@ -193,6 +195,17 @@ impl Progress {
         violations
     }
 
+    /// Takes the total number of restarts of actors that time offers. Such an actor has lost its
+    /// timer, and gives the driver the full time again. So each restart credits that time.
+    pub fn credit_restarts(&mut self, restarts: usize, open: &[OpenWork]) {
+        let new = restarts - std::mem::replace(&mut self.restarts, restarts);
+        for one in open {
+            if let Some((_, took)) = self.stopwatches.get_mut(&one.work) {
+                *took = took.saturating_sub(std::iter::repeat_n(one.time_to_answer, new).sum());
+            }
+        }
+    }
+
     /// Returns the evidence by kind of work.
     pub fn watched(&self) -> BTreeMap<String, Watched> {
         self.watched.clone()
@@ -209,6 +222,21 @@ mod tests {
         let mut progress = Progress::default();
         let mut sample = |second| progress.sample(Duration::from_secs(1), &open, |_| term(second));
         (0..30).filter(|second| !sample(*second).is_empty()).collect()
+    }
+
+    #[test]
+    fn a_restart_of_an_actor_excuses_only_the_time_of_an_offer() {
+        let release = OpenWork::new(Work::Release(TripId::from_raw(1)), [Slot(1); 2]);
+        let work = Work::HeldOffer(OfferId::from_raw(1));
+        let offer = OpenWork { work, time_to_answer: Duration::from_secs(4), ..release };
+        for (open, expected) in [([release], 11), ([offer], 19)] {
+            let mut progress = Progress::default();
+            let reported_at = (0..30).find(|second| {
+                progress.credit_restarts(usize::from(*second > 8), &open);
+                !progress.sample(Duration::from_secs(1), &open, |_| Some(1)).is_empty()
+            });
+            assert_eq!(reported_at, Some(expected));
+        }
     }
 
     #[test]

@@ -428,12 +428,16 @@ mod tests {
 
     #[test]
     fn faults_come_in_order_and_before_the_world_is_repaired() {
+        let mut counts = Vec::new();
         for plan in (0..50).map(|seed| plan(seed, "")) {
             assert!(plan.faults.is_sorted_by_key(|due| due.at), "{plan}");
             assert!(plan.faults.iter().all(|due| due.at < plan.heal), "{plan}");
             let has_few = plan.has(Feature::LongFault) || plan.has(Feature::CalmStretch);
-            assert!(has_few || plan.faults.len() > 8, "{plan}");
+            counts.extend((!has_few).then_some(plan.faults.len()));
         }
+        // 40 s hold five faults even if all gaps are long, and 17 on average.
+        assert!(counts.iter().all(|count| *count >= 5), "{counts:?}");
+        assert!(counts.iter().sum::<usize>() > 14 * counts.len(), "{counts:?}");
     }
 
     #[test]

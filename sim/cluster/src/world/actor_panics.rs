@@ -60,6 +60,14 @@ impl ActorPanics {
         self.state.lock().counts.iter().map(|(kind, counts)| (kind.to_string(), *counts)).collect()
     }
 
+    /// Returns the panics so far of the actors that time an offer.
+    pub fn count_in_offer_actors(&self) -> usize {
+        let state = self.state.lock();
+        let counts = [ActorKind::Dispatch, ActorKind::Reassign, ActorKind::Driver]
+            .map(|it| state.counts[&it]);
+        counts.iter().map(|it| it.before_message + it.after_commit).sum()
+    }
+
     fn should_panic(&self, kind: ActorKind, point: FailPoint, now: Duration) -> bool {
         if !self.period.contains(&now) {
             return false;
