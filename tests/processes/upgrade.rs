@@ -1,24 +1,25 @@
 //! A rolling upgrade, while paid rides run, an emergency is open and nodes are killed. No
 //! acknowledged data is lost, each ride is charged once, replicas never differ, and the feature
-//! level rises only after the last node.
+//! level rises only after the last node. Afterwards, the rides of both releases move to PostgreSQL.
 //!
 //! The script `tests/upgrade` runs this test with the binary of the previous release. Otherwise
 //! this build replaces itself.
 
-mod level_two;
+mod level_three;
 mod taxi;
 
+use crate::support::archive::{Database, READS};
 use crate::support::emulator::{Emulator, reconcile};
 use crate::support::load::Load;
 use crate::support::nodes::{Cluster, HANSOM, previous_release, table_from};
 use futures_util::future::{join, join_all};
-use level_two::Features;
+use level_three::Features;
 use proto::machine::Level;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::path::Path;
 use taxi::Taxi;
-use testkit::{LatLng, Ride, SQUARE, booking_body, eventually, merged, north_of};
+use testkit::{LatLng, Ride, SQUARE, booking_body, eventually, merged, north_of, until};
 
 /// Returns a place whose cars are too far from all other towns, and from the bookings of [`Load`].
 fn town(number: u8) -> LatLng {
@@ -79,6 +80,44 @@ fn payment_path(trip: &str) -> String {
     format!("/v1/payments/{}", trip.replace("trp_", "pay_"))
 }
 
+/// Returns the responses about some trips and their payments.
+async fn read_rides(cluster: &Cluster, trips: &[String]) -> Vec<Value> {
+    let node = cluster.at(cluster.any());
+    let mut responses = Vec::new();
+    for trip in trips {
+        responses.push(node.read(&format!("/v1/trips/{trip}")).await);
+        responses.push(node.read(&payment_path(trip)).await);
+    }
+    responses
+}
+
+/// Turns the archive on node by node, and lets days pass until the rides are served from it.
+async fn turn_archive_on(cluster: &mut Cluster, trips: &[String]) {
+    let Some(database) = Database::start() else { return };
+    let before = read_rides(cluster, trips).await;
+    cluster.add_flag(&database.flag());
+    for node in cluster.running() {
+        cluster.stop(node).await;
+        cluster.restart(node).await;
+    }
+    // The first four days seal the rides, and the next four evict them.
+    for _ in 0..2 {
+        cluster.skip_days(2).await;
+        cluster.confirm_time().await;
+        cluster.skip_days(2).await;
+        let has_rows = "SELECT count(*) > 0 FROM hansom_archive_ride";
+        until("all sealed rides are uploaded", async || {
+            database.query(has_rows) == "t" && cluster.pending_segments().await == 0
+        })
+        .await;
+    }
+    until("rides are read from the database", async || {
+        assert_eq!(read_rides(cluster, trips).await, before);
+        cluster.metric_sum(READS).await > 0
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn a_cluster_is_upgraded_node_by_node_under_load() {
     let this = Path::new(HANSOM);
@@ -108,7 +147,7 @@ async fn a_cluster_is_upgraded_node_by_node_under_load() {
             cluster.install(2, this);
             bring_back(cluster, load, 2).await;
             wait_for_level(cluster, old_level).await;
-            if old_level < Level::SECOND {
+            if old_level < Level::THIRD {
                 features.assert_refused(cluster).await;
             }
             raise_level_with_a_crash(cluster, load, 3).await;
@@ -139,4 +178,5 @@ async fn a_cluster_is_upgraded_node_by_node_under_load() {
         cluster.restart(2).await;
     }
     cluster.wait_for_equal_replicas().await;
+    Box::pin(turn_archive_on(&mut cluster, &trips)).await;
 }

@@ -269,6 +269,11 @@ impl Cluster {
         self.nodes.get_mut(&id).unwrap().own_flags = owned(own);
     }
 
+    /// Gives all nodes one more flag, from their next start on.
+    pub(crate) fn add_flag(&mut self, flag: &str) {
+        self.plan.flags.push(flag.to_owned());
+    }
+
     /// Gives a node another port for peers, from its next start on.
     pub(crate) fn move_peer(&mut self, id: u64) {
         self.nodes.get_mut(&id).unwrap().place.peer = free_address();
