@@ -5,7 +5,8 @@
 //! `HANSOM_RIDES=100000 HANSOM_DIR=/tmp/rides cargo test --release -p node --test it -- --nocapture
 //! takes_at_most`. With `HANSOM_TRAIL_S=0`, rides have no trail, as after its expiry.
 //! `HANSOM_RIDES_PER_DAY` is 5,000 by default. With the address of an empty PostgreSQL database in
-//! `HANSOM_ARCHIVE`, rides move there after one day.
+//! `HANSOM_ARCHIVE`, rides move there after one day. With `HANSOM_PARTITIONS`, the directory suits
+//! `hansom bench rides --history`.
 
 mod unhurried;
 
@@ -31,6 +32,7 @@ use proto::record::people::party::{Party, Phone};
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::Ended;
 use proto::record::{Ban, Key, TripState};
+use proto::slot::SlotMap;
 use proto::units::Clock;
 use proto::{
     BookingId, Code, DriverId, GroupId, NodeId, OfferId, Point, RegionId, RiderId, TripId, WallMs,
@@ -55,9 +57,10 @@ impl Peers for NoPeers {
     }
 }
 
-/// A ledger of one node with one partition.
+/// A ledger of one node.
 struct SingleNodeLedger {
     ledger: Replicated,
+    slots: SlotMap,
     clock: Arc<ManualWallClock>,
     sweep_ms: u64,
     /// Numbers rides and secrets.
@@ -74,10 +77,11 @@ impl SingleNodeLedger {
         index_store: Arc<dyn IndexStore>,
         sweep_ms: u64,
         days_ago: u64,
+        partitions: u16,
     ) -> Self {
         let set = InitialSet {
             disks: vec![DISK],
-            layout: Layout { partitions: 1, replicas: 3, tenancy: proto::Tenancy::Single },
+            layout: Layout { partitions, replicas: 3, tenancy: proto::Tenancy::Single },
         };
         let member = set.member_record_for(DISK).map(|record| ("hansom".to_owned(), record));
         NodeMetadata { disk: DISK, stored: None, member }.save(&mut log).await.unwrap();
@@ -101,8 +105,8 @@ impl SingleNodeLedger {
             rides_ms: days_ago.max(130) * DAY_MS,
             confirmed: WallMs(0),
         });
-        ledger.leadership().wait_for(|led| led.len() == 2).await.unwrap();
-        Self { ledger, clock, sweep_ms, count: AtomicU64::new(0) }
+        ledger.leadership().wait_for(|led| led.len() > partitions.into()).await.unwrap();
+        Self { ledger, slots: SlotMap::even(partitions), clock, sweep_ms, count: AtomicU64::new(0) }
     }
 
     /// Lets rides and trails move to a database after one day.
@@ -119,8 +123,9 @@ impl SingleNodeLedger {
         let mut secret = Secret([0; 32]);
         secret.0[..8].copy_from_slice(&self.next().to_be_bytes());
         let secret = command.may_add_person().then_some(secret);
+        let group = self.slots.group(command.subject().slot());
         let proposal = Proposal { secret, ..Proposal::new(idempotency, command) };
-        codec::decode(&self.ledger.propose(GROUP, codec::encode(&proposal)).await.unwrap().outcome)
+        codec::decode(&self.ledger.propose(group, codec::encode(&proposal)).await.unwrap().outcome)
             .unwrap()
     }
 
@@ -157,9 +162,7 @@ impl SingleNodeLedger {
             draft: Ok(samples::draft(details, samples::terms())),
         };
         self.propose(Some(Idempotency { key: n, body: 1 }), create).await.unwrap();
-        let Ok(Some(record)) = self.ledger.read(GROUP, Key::Driver(driver).to_bytes()).await else {
-            panic!()
-        };
+        let record = self.read(Key::Driver(driver)).await.unwrap();
         let own_card = codec::decode::<proto::record::Driver>(&record).unwrap().card();
         for mut command in samples::ride(&offer, trip) {
             if let Command::Assign { card, .. } = &mut command {
@@ -188,7 +191,8 @@ impl SingleNodeLedger {
     async fn pass(&self, ms: u64) {
         for _ in 0..ms / self.sweep_ms {
             self.clock.wall_ms.fetch_add(self.sweep_ms, Ordering::Relaxed);
-            while self.ledger.applied_until(GROUP).unwrap().1 < self.clock.wall() {
+            let lags = |group| self.ledger.applied_until(group).unwrap().1 < self.clock.wall();
+            while self.slots.groups().any(lags) {
                 tokio::time::sleep(Duration::from_millis(500)).await;
             }
             // The uploads and the eviction that follow a sweep must not be taken for the next one.
@@ -204,8 +208,12 @@ impl SingleNodeLedger {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 
+    async fn read(&self, key: Key) -> Option<Vec<u8>> {
+        self.ledger.read(self.slots.group(key.slot()), key.to_bytes()).await.unwrap()
+    }
+
     async fn has(&self, key: Key) -> bool {
-        self.ledger.read(GROUP, key.to_bytes()).await.unwrap().is_some()
+        self.read(key).await.is_some()
     }
 }
 
@@ -231,6 +239,7 @@ impl InMemory {
             self.0.each_ref().map(MemoryDisk::open),
             Arc::clone(&self.1) as Arc<dyn IndexStore>,
             sweep_ms,
+            1,
             1,
         )
         .await
@@ -418,7 +427,8 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     let index_store = Arc::new(SledIndex::open(&dir.join("pages")).unwrap());
     let days = rides.div_ceil(rides_per_day);
     let index = Arc::clone(&index_store) as Arc<dyn IndexStore>;
-    let solo = SingleNodeLedger::open(stores, index, DAY_MS / 2, days + 3).await;
+    let partitions = number("HANSOM_PARTITIONS", 1).try_into().unwrap();
+    let solo = SingleNodeLedger::open(stores, index, DAY_MS / 2, days + 3, partitions).await;
     if let Ok(address) = std::env::var("HANSOM_ARCHIVE") {
         let server = Server::parse(&address, None).unwrap();
         let database = PostgresArchive::new(server, RegionId::FIRST, solo.clock.clone());
@@ -443,7 +453,9 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
         println!("day {day}: {done} rides; {files:?} MiB in log, snapshots and pages; {memory}");
     }
     solo.pass(DAY_MS).await;
-    solo.ledger.take_snapshot(GROUP).await.unwrap();
+    for group in solo.slots.groups() {
+        solo.ledger.take_snapshot(group).await.unwrap();
+    }
     let extents = solo.ledger.health().extents;
     let index = index_store.scan_back(b"", None, usize::MAX).unwrap();
     let index: usize = index.iter().map(|(key, value)| key.len() + value.len()).sum();

@@ -68,6 +68,9 @@ pub enum BenchError {
         /// The last lines of each log.
         log_tails: String,
     },
+    /// The checks after the run have found this many violations.
+    #[error("the run is RED, with {0} violations")]
+    Violated(usize),
     /// The run was interrupted with ctrl-c or SIGTERM.
     #[error("interrupted; all nodes were stopped")]
     Interrupted,
@@ -122,7 +125,12 @@ pub fn rides(args: rides::RidesArgs, clock: Arc<dyn Clock>) -> BenchFuture {
     Box::pin(async move {
         let measured = unless_interrupted(Box::pin(rides::run(&args, clock))).await?;
         let output = output::Output { runs: args.runs, json: args.json };
-        measured.show(&output, rides::Report::table)
+        measured.show(&output, rides::Report::table)?;
+        let verdicts = measured.runs.iter().filter_map(|run| run.verdict.as_ref());
+        match verdicts.map(|verdict| verdict.violations.len()).sum() {
+            0 => Ok(()),
+            count => Err(BenchError::Violated(count)),
+        }
     })
 }
 

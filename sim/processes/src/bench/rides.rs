@@ -12,7 +12,7 @@
 //!   whether the rate has recovered.
 //! * `ride_log`: the result of each ride. `sampler`: figures of nodes, machine and clients in each
 //!   second.
-//! * `side_traffic`: the cost of sign-ups, caller lookups and quotes.
+//! * `side_traffic`: sign-ups, caller lookups and quotes. `verdict`: the checks after a mixed run.
 
 mod recovery;
 mod ride_log;
@@ -20,15 +20,17 @@ mod sampler;
 mod script;
 mod search;
 mod side_traffic;
+mod verdict;
 
 pub use sampler::SecondStats;
 pub use script::Disturbance;
-pub use side_traffic::SideCost;
+pub use side_traffic::{SideCost, Tally};
+pub use verdict::Verdict;
 
 use super::BenchError;
 use super::idle_riders::{IdleRiders, wait_for_snapshots};
 use super::output::{Measurements, table};
-use crate::demo::{cluster_key, raise_file_limit};
+use crate::demo::{cluster_key, payments, raise_file_limit};
 use crate::nodes::injector::FaultInjector;
 use crate::nodes::process::{Cluster, ClusterSpec};
 use crate::report::progress::print_status;
@@ -42,14 +44,19 @@ use sim_harness::city::{City, Request, synthetic};
 use sim_harness::clients::arrivals::{Arrivals, Rate};
 use sim_harness::clients::context::Habits;
 use sim_harness::clients::counters::ClientCounters;
+use sim_harness::clients::payments::SHORT_NOTICE_FLAG;
 use sim_harness::clients::workload::Workload;
 use sim_harness::history::History;
+use sim_harness::payments::ProviderServer;
 use sim_harness::rounding::saturating_u32;
 use std::error::Error;
-use std::path::PathBuf;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch as channel;
+use verdict::FinishedRun;
 
 /// The flags of `hansom bench rides`.
 #[derive(Debug, Clone, clap::Args)]
@@ -62,7 +69,9 @@ Examples:
   hansom bench rides --rate 60 --disturb none --program ./hansom-before
                                         CPU per ride of another build, at the same rate
   hansom bench rides --rate 40 --disturb none --idle-riders 1000000 --side-seconds 20
-                                        the costs in a city with a million riders")]
+                                        the costs in a city with a million riders
+  hansom bench rides --rate 60 --load 50 --mixed --disturb kill,disk --history ./years
+                                        faults in an old cluster, with a check of all records")]
 pub struct RidesArgs {
     /// The capacity in rides a second [default: measured first]
     #[arg(long, value_name = "N", value_parser = parse_positive)]
@@ -98,6 +107,17 @@ pub struct RidesArgs {
     /// service, so compare the cost of a ride only between runs that agree in this flag.
     #[arg(long, requires = "idle_riders", value_name = "S", value_parser = clap::value_parser!(u32).range(1..=300))]
     pub side_seconds: Option<u32>,
+    /// Let riders pay by card, send sign-ups and quotes beside the rides, and check all records.
+    ///
+    /// The exit status is 1 if something confirmed was lost, or somebody was charged twice. The
+    /// cost of a ride then includes 5 sign-ups and 50 quotes a second.
+    #[arg(long)]
+    pub mixed: bool,
+    /// Start the first node on a copy of this data directory, and let the others join it.
+    ///
+    /// docs/results/years.md says how to write a directory with years of rides.
+    #[arg(long, value_name = "DIR", conflicts_with = "runs")]
+    pub history: Option<PathBuf>,
     /// Number of cars, each with its own WebSocket [default: 20 for each ride a second of --rate,
     /// and at least 4,000]
     ///
@@ -166,6 +186,8 @@ const REQUESTS: usize = 20_000;
 const RIDERS_PER_CAR: usize = 4;
 /// The nodes' `--replace-after-ms`. It is longer than the killed node is down.
 const REPLACE_AFTER_MS: u64 = 7_000;
+/// How riders may pay with `--mixed`. The first method is the default.
+const PAYMENT_METHODS_FLAG: &str = r#"--set=policy.payment_methods=["CARD","CASH"]"#;
 const HABITS: Habits = Habits {
     patience_ms: 60_000,
     think_ms: (500, 2_000),
@@ -232,6 +254,12 @@ pub struct Row {
     pub failed_steps_pct: f64,
     /// Partitions that got another leader, until the next disturbance.
     pub leader_changes: f64,
+    /// When each partition had all its voters again, in seconds after the end. `None` if that took
+    /// longer than `--recover`.
+    pub replicated_s: Option<f64>,
+    /// CPU time of all nodes for each ride in the last `--cost-seconds` before the next
+    /// disturbance, in milliseconds.
+    pub cpu_ms: f64,
     /// Readings in which a node was not ready or had a broken link. There is about one a second.
     pub degraded_s: f64,
     /// When the last request was refused for overload, in seconds after the end.
@@ -269,6 +297,8 @@ pub struct Report {
     pub cost: Cost,
     /// Empty without `--side-seconds`.
     pub side_costs: Vec<SideCost>,
+    /// `None` without `--mixed`.
+    pub verdict: Option<Verdict>,
     /// The disturbances.
     pub rows: Vec<Row>,
     /// The figures of each second.
@@ -288,6 +318,8 @@ impl Report {
             "15-120 s",
             "failed steps",
             "new leaders",
+            "all voters, s",
+            "CPU ms after",
             "degraded s",
             "refusals end, s",
             "offer p95 ms",
@@ -307,6 +339,8 @@ impl Report {
                 format!("{:.1}", row.sustained_per_s),
                 format!("{:.2} %", row.failed_steps_pct),
                 format!("{:.0}", row.leader_changes),
+                row.replicated_s.map_or_else(|| "NEVER".to_owned(), |s| format!("{s:.0}")),
+                format!("{:.1}", row.cpu_ms),
                 format!("{:.0}", row.degraded_s),
                 format!("{:.0}", row.refusals_end_s),
                 format!("{:.0}", row.offer_p95_ms),
@@ -320,7 +354,9 @@ impl Report {
         let Cost { cpu_ms, client_cpu_ms, commands, reads, forwards, frames, .. } = cost;
         let Cost { syncs, switches, step_ms, idle_pct, refused_tries, .. } = cost;
         let (written_kb, disk_kb) = (cost.written_bytes / 1_000.0, cost.disk_bytes / 1_000.0);
-        let side: String = self.side_costs.iter().map(|it| it.line() + "\n").collect();
+        let lines = self.side_costs.iter().map(SideCost::line);
+        let side: String =
+            lines.chain(self.verdict.iter().flat_map(Verdict::lines)).map(|it| it + "\n").collect();
         format!(
             "{nodes} nodes, {cars} cars, {idle_riders} idle riders; \
              capacity {capacity_per_s:.1} rides/s, disturbed at {held_per_s:.1}\n\
@@ -381,9 +417,21 @@ async fn run_once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, Be
     flags.extend(["--replace-after-ms".to_owned(), REPLACE_AFTER_MS.to_string()]);
     flags.push(format!("--set=policy.top_speed_kmh={TOP_SPEED_KMH}"));
     let sms = SmsService::start().await.map_err(|source| system("serve SMS", source))?;
-    flags.extend(args.side_seconds.map(|_| sms.node_flag()));
+    flags.extend((args.mixed || args.side_seconds.is_some()).then(|| sms.node_flag()));
+    let mut provider = None;
+    if args.mixed {
+        let started =
+            payments::start(Ipv4Addr::LOCALHOST.into(), directory.path(), args.seed, clock);
+        provider = Some(started.await.map_err(|error| BenchError::Protocol(error.to_string()))?);
+        flags.extend(payments::flags(directory.path()));
+        flags.extend([PAYMENT_METHODS_FLAG, SHORT_NOTICE_FLAG].map(str::to_owned));
+    }
+    if let Some(history) = &args.history {
+        copy_directory(history, &directory.path().join("n1"))
+            .map_err(|source| system("copy --history", source))?;
+    }
     let plan = ClusterSpec {
-        program,
+        program: program.clone(),
         nodes: args.nodes.into(),
         directory: directory.path().into(),
         flags,
@@ -391,17 +439,25 @@ async fn run_once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, Be
         edge: false,
     };
     let injector = FaultInjector::new(Cluster::start(plan)?, Arc::clone(clock));
-    let result = Box::pin(run_scenario(args, &injector, &sms, clock)).await;
+    let result = Box::pin(run_scenario(args, &program, &injector, &sms, provider, clock)).await;
     result.map_err(|failure| BenchError::Failed {
         source: Box::new(BenchError::Protocol(failure.to_string())),
         log_tails: injector.log_tails(),
     })
 }
 
+fn copy_directory(from: &Path, to: &Path) -> std::io::Result<()> {
+    let copied = Command::new("cp").arg("-RL").args([from, to]).output()?;
+    let said = String::from_utf8_lossy(&copied.stderr);
+    if copied.status.success() { Ok(()) } else { Err(std::io::Error::other(said.trim())) }
+}
+
 async fn run_scenario(
     args: &RidesArgs,
+    program: &Path,
     injector: &FaultInjector,
     sms: &SmsService,
+    provider: Option<Arc<ProviderServer>>,
     clock: &Arc<dyn Clock>,
 ) -> Result<Report, Box<dyn Error>> {
     let counters = Arc::new(ClientCounters::new(args.nodes.into()));
@@ -417,22 +473,17 @@ async fn run_scenario(
         HABITS,
         args.seed,
     )?
-    .with_arrivals(Arrivals { riders, rate: Arc::clone(&rate), operations: None });
-    let client = workload.client().clone();
+    .with_arrivals(Arrivals { riders, rate: Arc::clone(&rate), operations: None })
+    .with_payments(provider.clone())?;
+    let (client, cards) = (workload.client().clone(), workload.payments());
     injector.all_ready(&client).await?;
-    let (nodes, processes) = (injector.addresses().all(), injector.cluster().processes());
+    let (nodes, processes) = (injector.addresses(), injector.cluster().processes());
     if args.idle_riders.count > 0 {
-        args.idle_riders.register(&nodes, "").await?;
+        args.idle_riders.register(&nodes.all(), "").await?;
         wait_for_snapshots(&processes).await;
         injector.all_ready(&client).await?;
     }
-    let side = args.side_seconds.map(|seconds| SideTraffic {
-        nodes,
-        processes,
-        clock: &**clock,
-        sms,
-        seconds,
-    });
+    let side = SideTraffic { nodes, processes, clock: &**clock, sms };
     let watch = sampler::Sampler {
         injector,
         client: &client,
@@ -444,9 +495,9 @@ async fn run_scenario(
     let cpu_without_cars_pct = watch.cpu_at_rest_pct().await;
     // These come before the cars, whose positions would make the baseline noisy.
     let mut side_costs = Vec::new();
-    if let Some(side) = &side {
-        side_costs.push(side.sign_ups().await);
-        side_costs.push(side.lookups(args.idle_riders.count).await);
+    if let Some(seconds) = args.side_seconds {
+        side_costs.push(side.sign_ups(seconds).await);
+        side_costs.push(side.lookups(seconds, args.idle_riders.count).await);
     }
     print_status(&format!(
         "nodes are ready; registering {} drivers and {riders} riders",
@@ -455,23 +506,35 @@ async fn run_scenario(
     let people = workload.register(&city).await?;
     let rides = city.requests.clone();
     let open = workload.open(city, &people).await?;
-    if let Some(side) = &side {
-        side_costs.push(side.quotes(&rides).await);
+    if let Some(seconds) = args.side_seconds {
+        side_costs.push(side.quotes(seconds, &rides).await);
     }
-    // The rides that are under way at the end would add nothing to the report, so the city never
-    // closes.
-    let (_close, closing) = channel::channel(false);
-    let clients = async {
-        open.run(closing).await;
-        std::future::pending::<std::convert::Infallible>().await
-    };
+    if let Some(provider) = &provider {
+        provider.notify(injector.addresses(), args.seed);
+        provider.emulator().set_response_ms(payments::RESPONSE_MS);
+    }
+    let (close, closing) = channel::channel(false);
+    let mut clients = Box::pin(async {
+        let side_traffic = async {
+            if args.mixed { side.beside_rides(&rides, closing.clone()).await } else { Vec::new() }
+        };
+        tokio::join!(open.run(closing.clone()), side_traffic)
+    });
     let script = script::Script::new(args, &watch);
-    tokio::select! {
-        result = script.run() => Ok(Report { cpu_without_cars_pct, side_costs, ..result? }),
-        never = clients => match never {},
-        died = injector.wait_for_exit() => Err(died.into()),
+    let report = tokio::select! {
+        result = script.run() => Report { cpu_without_cars_pct, side_costs, ..result? },
+        _ = &mut clients => unreachable!("the city has not closed yet"),
+        died = injector.wait_for_exit() => return Err(died.into()),
         never = watch.run() => match never {},
-    }
+    };
+    // The rides that are still under way matter only to the checks.
+    let Some((provider, cards)) = provider.zip(cards) else { return Ok(report) };
+    close.send_replace(true);
+    let (ended, side_traffic) = clients.await;
+    let run = FinishedRun { history: &history, client: &client, cards: &cards, people: &people };
+    let mut verdict = Box::pin(run.check(program, &provider, &**clock, args.seed)).await;
+    (verdict.rides, verdict.side_traffic) = (ended.rides, side_traffic);
+    Ok(Report { verdict: Some(verdict), ..report })
 }
 
 #[cfg(test)]

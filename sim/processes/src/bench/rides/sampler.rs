@@ -57,8 +57,8 @@ pub struct SecondStats {
     pub refusal_median_ms: f64,
     /// Time in which nothing ran, in percent of all cores.
     pub idle_pct: f64,
-    /// Memory of the largest node, in MiB.
-    pub memory_mib: u64,
+    /// Resident memory of each node, in MiB. It is 0 while the node is down.
+    pub memory_mib: Vec<u64>,
     /// Commands that all nodes committed.
     pub commands: f64,
     /// Linearizable reads.
@@ -108,7 +108,8 @@ struct Totals {
     failed_step_tries: u64,
     assigned: u64,
     tries: BTreeMap<String, u64>,
-    processes: Vec<u32>,
+    /// By node index. `None` while a node is down.
+    processes: Vec<Option<u32>>,
     usage: Vec<Usage>,
     switches: u64,
     written: WrittenBytes,
@@ -164,9 +165,11 @@ impl Sampler<'_> {
     }
 
     async fn read_totals(&self) -> Totals {
-        let processes = self.injector.cluster().processes();
-        let reads =
-            (0..self.injector.node_count()).map(|node_index| self.fetch_counters(node_index));
+        let nodes = 0..self.injector.node_count();
+        let processes: Vec<_> =
+            nodes.clone().map(|it| self.injector.cluster().process(it)).collect();
+        let running: Vec<u32> = processes.iter().copied().flatten().collect();
+        let reads = nodes.map(|node_index| self.fetch_counters(node_index));
         let counted = futures_util::future::join_all(reads).await;
         Totals {
             at_ms: self.history.now_ms(),
@@ -176,9 +179,9 @@ impl Sampler<'_> {
             step_tries: self.counters.step_tries.get(),
             failed_step_tries: self.counters.failed_step_tries.get(),
             tries: self.counters.outcomes(),
-            usage: processes.iter().copied().map(Usage::of).collect(),
-            switches: processes.iter().copied().map(thread_switches).sum(),
-            written: WrittenBytes::of_all(&processes),
+            usage: processes.iter().map(|it| it.map(Usage::of).unwrap_or_default()).collect(),
+            switches: running.iter().copied().map(thread_switches).sum(),
+            written: WrittenBytes::of_all(&running),
             processes,
             client_cpu_us: Usage::of_this_process().cpu_us,
             machine: CpuTicks::read(),
@@ -234,7 +237,7 @@ impl Sampler<'_> {
             client_cpu_pct: pct(now.client_cpu_us.saturating_sub(before.client_cpu_us)),
             stolen_pct: now.machine.stolen_pct(&before.machine),
             idle_pct: now.machine.idle_pct(&before.machine),
-            memory_mib: now.usage.iter().map(|node| node.rss_bytes >> 20).max().unwrap_or(0),
+            memory_mib: now.usage.iter().map(|node| node.rss_bytes >> 20).collect(),
             commands: counted("hansom_ledger_commands_total"),
             reads: counted("hansom_ledger_reads_total"),
             forwards: counted("hansom_forwards_total"),

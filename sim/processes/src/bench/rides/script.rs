@@ -99,14 +99,21 @@ impl<'a> Script<'a> {
             let from_ms = self.now_ms();
             self.disturb(*disturbance, held_per_s, capacity_per_s, &mut rng).await?;
             if *disturbance != Disturbance::None {
-                done.push((*disturbance, from_ms..self.now_ms()));
-                sleep(Duration::from_secs(self.args.recover)).await;
+                let when = from_ms..self.now_ms();
+                print_status(&format!("after `{}`: recovering", disturbance.as_str()));
+                let recover = sleep(Duration::from_secs(self.args.recover));
+                let ((), replicated_s) = tokio::join!(recover, self.seconds_until_replicated());
+                done.push((*disturbance, when, replicated_s));
             }
         }
         let log = self.log(RideLog::default());
         let seconds = self.watch.seconds();
-        let rows = done.into_iter().map(|(disturbance, when)| {
-            row(disturbance, &when, held_per_s, self.args.recover, &log, &seconds)
+        let rows = done.into_iter().map(|(disturbance, when, replicated_s)| {
+            let RidesArgs { recover, cost_seconds, .. } = *self.args;
+            let end_ms = when.end + recover * 1_000;
+            let last = end_ms - cost_seconds.min(recover) * 1_000..end_ms;
+            let row = row(disturbance, &when, held_per_s, recover, &log, &seconds);
+            Row { replicated_s, cpu_ms: self::cost(&seconds, &last).cpu_ms, ..row }
         });
         let rows = rows.collect();
         Ok(Report {
@@ -121,6 +128,13 @@ impl<'a> Script<'a> {
             seconds,
             ..Report::default()
         })
+    }
+
+    /// Waits until each partition has all its voters, for as long as a recovery lasts.
+    async fn seconds_until_replicated(&self) -> Option<f64> {
+        let (Sampler { injector, client, .. }, from_ms) = (self.watch, self.now_ms());
+        let (lacking, _) = injector.wait_replicated(client, self.args.recover * 1_000).await;
+        lacking.is_empty().then(|| (self.now_ms() - from_ms) as f64 / 1_000.0)
     }
 
     fn now_ms(&self) -> u64 {
@@ -379,5 +393,6 @@ fn row(
         refusal_ms: median(seconds, &met, |second| second.refusal_median_ms),
         retry_ms: within(seconds, &met).map(|one| one.retry_ms).fold(0.0, f64::max),
         stolen_pct: stolen.fold(0.0, f64::max),
+        ..Row::default()
     }
 }
