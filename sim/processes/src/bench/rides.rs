@@ -32,7 +32,7 @@ use super::idle_riders::{IdleRiders, wait_for_snapshots};
 use super::output::{Measurements, table};
 use crate::demo::{cluster_key, payments, raise_file_limit};
 use crate::nodes::injector::FaultInjector;
-use crate::nodes::process::{Cluster, ClusterSpec};
+use crate::nodes::process::{Cluster, ClusterError, ClusterSpec, Loopback};
 use crate::report::progress::print_status;
 use proto::Point;
 use proto::units::Clock;
@@ -42,6 +42,7 @@ use sim_harness::city::clock::CityMs;
 use sim_harness::city::travel::Routes;
 use sim_harness::city::{City, Request, synthetic};
 use sim_harness::clients::arrivals::{Arrivals, Rate};
+use sim_harness::clients::client::Client;
 use sim_harness::clients::context::Habits;
 use sim_harness::clients::counters::ClientCounters;
 use sim_harness::clients::payments::SHORT_NOTICE_FLAG;
@@ -438,7 +439,8 @@ async fn run_once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, Be
         key: cluster_key(args.seed),
         edge: false,
     };
-    let injector = FaultInjector::new(Cluster::start(plan)?, Arc::clone(clock));
+    let cluster = Cluster::prepare_on(plan, Box::new(Loopback::default()))?;
+    let injector = FaultInjector::new(cluster, Arc::clone(clock));
     let result = Box::pin(run_scenario(args, &program, &injector, &sms, provider, clock)).await;
     result.map_err(|failure| BenchError::Failed {
         source: Box::new(BenchError::Protocol(failure.to_string())),
@@ -450,6 +452,23 @@ fn copy_directory(from: &Path, to: &Path) -> std::io::Result<()> {
     let copied = Command::new("cp").arg("-RL").args([from, to]).output()?;
     let said = String::from_utf8_lossy(&copied.stderr);
     if copied.status.success() { Ok(()) } else { Err(std::io::Error::other(said.trim())) }
+}
+
+/// Starts the nodes, and waits until all are ready.
+async fn start_nodes(
+    args: &RidesArgs,
+    injector: &FaultInjector,
+    client: &Client,
+) -> Result<(), ClusterError> {
+    for node_index in 0..injector.node_count() {
+        injector.cluster().spawn(node_index)?;
+        // An existing cluster numbers nodes in the order in which they join. If two joined at once,
+        // their ids could differ from the names under which we look for their votes.
+        if args.history.is_some() {
+            injector.ready(node_index, client).await?;
+        }
+    }
+    injector.all_ready(client).await
 }
 
 async fn run_scenario(
@@ -476,7 +495,7 @@ async fn run_scenario(
     .with_arrivals(Arrivals { riders, rate: Arc::clone(&rate), operations: None })
     .with_payments(provider.clone())?;
     let (client, cards) = (workload.client().clone(), workload.payments());
-    injector.all_ready(&client).await?;
+    start_nodes(args, injector, &client).await?;
     let (nodes, processes) = (injector.addresses(), injector.cluster().processes());
     if args.idle_riders.count > 0 {
         args.idle_riders.register(&nodes.all(), "").await?;

@@ -112,6 +112,19 @@ impl Cluster {
     /// Starts all nodes in another sandbox.
     pub(crate) fn start_on(
         plan: ClusterSpec,
+        sandbox: Box<dyn Sandbox>,
+    ) -> Result<Self, ClusterError> {
+        let mut cluster = Self::prepare_on(plan, sandbox)?;
+        for node_index in 0..cluster.nodes.len() {
+            cluster.spawn(node_index)?;
+        }
+        Ok(cluster)
+    }
+
+    /// Reserves the addresses and directories of all nodes. No node runs before its
+    /// [`spawn`](Self::spawn).
+    pub(crate) fn prepare_on(
+        plan: ClusterSpec,
         mut sandbox: Box<dyn Sandbox>,
     ) -> Result<Self, ClusterError> {
         let mut nodes = Vec::new();
@@ -123,12 +136,7 @@ impl Cluster {
         let last_id = nodes.len();
         let addresses = NodeAddresses::new(nodes.iter().map(|node| node.place.http).collect());
         let sos_addresses = NodeAddresses::new(nodes.iter().map(|node| node.place.sos).collect());
-        let joiner = None;
-        let mut cluster = Self { plan, sandbox, nodes, joiner, addresses, sos_addresses, last_id };
-        for node_index in 0..cluster.nodes.len() {
-            cluster.spawn(node_index)?;
-        }
-        Ok(cluster)
+        Ok(Self { plan, sandbox, nodes, joiner: None, addresses, sos_addresses, last_id })
     }
 
     /// The addresses for clients.
