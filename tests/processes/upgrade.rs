@@ -26,13 +26,6 @@ fn town(number: u8) -> LatLng {
     north_of(SQUARE, 100_000.0 * f64::from(number + 1))
 }
 
-/// Waits until all nodes report this feature level of the cluster.
-async fn wait_for_level(cluster: &Cluster, level: Level) {
-    for node in cluster.running() {
-        cluster.at(node).wait_for_field("/v1/cluster", "level", level.0).await;
-    }
-}
-
 /// Starts a node that is down, and waits until it leads its partitions again.
 async fn bring_back(cluster: &mut Cluster, load: &Load, node: u64) {
     load.wait_for_progress(5).await;
@@ -58,7 +51,7 @@ async fn raise_level_with_a_crash(cluster: &mut Cluster, load: &Load, last: u64)
     let leader = eventually("a node raises the level", async || (1..=3).find(has_proposed)).await;
     cluster.kill(leader);
     bring_back(cluster, load, leader).await;
-    wait_for_level(cluster, Level::KNOWN).await;
+    cluster.wait_for_level(Level::KNOWN).await;
 }
 
 /// Starts a ride whose rider pays with this test card. Node 3 leads their partition, and node 1
@@ -128,7 +121,7 @@ async fn a_cluster_is_upgraded_node_by_node_under_load() {
     cluster.wait_until_balanced().await;
     let mut view = cluster.at(1).read("/v1/cluster").await;
     let old_level: Level = serde_json::from_value(view["members"][0]["level"].take()).unwrap();
-    wait_for_level(&cluster, old_level).await;
+    cluster.wait_for_level(old_level).await;
     // The riders of `Load` have no card, so cash is the default.
     cluster.set_policy(json!({ "payment_methods": ["CASH", "CARD"], "top_speed_kmh": 0 })).await;
     let features = Features::prepare(&cluster, &emulator).await;
@@ -146,7 +139,7 @@ async fn a_cluster_is_upgraded_node_by_node_under_load() {
             cluster.kill(2);
             cluster.install(2, this);
             bring_back(cluster, load, 2).await;
-            wait_for_level(cluster, old_level).await;
+            cluster.wait_for_level(old_level).await;
             if old_level < Level::THIRD {
                 features.assert_refused(cluster).await;
             }

@@ -19,6 +19,7 @@ pub(crate) async fn start_all(machines: &[(Config, Disks)]) -> Vec<TestNode> {
         join_all(machines.iter().map(|(config, disks)| start(config.clone(), disks, 1))).await;
     for node in &nodes {
         until("all see all", async || members(node).await == 3).await;
+        node.ready().await;
     }
     nodes
 }

@@ -12,6 +12,7 @@ use node::config::ConfigError;
 use node::startup::{PriorityThreads, Storage};
 use node::{Args, Config, Node, NodeDeps};
 use parking_lot::Mutex;
+use proto::machine::Level;
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, WallMs};
 use std::net::SocketAddr;
@@ -19,7 +20,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use testkit::{Client, free_address};
+use testkit::{Client, free_address, until};
 
 /// Searches find a driver's last position, however long a slow machine takes to get to them.
 pub(crate) const COMMON_FLAGS: &str = "--http 127.0.0.1:0 --set policy.fresh_ms=600000";
@@ -212,6 +213,14 @@ impl TestNode {
         let inner = Node::start(config, environment).await.unwrap();
         let client = Client::new(inner.http()).with_clock(move || clock.wall().0);
         Self { sos: Client::new(inner.sos()), client, inner }
+    }
+    /// Waits until the node serves clients with all features. A new cluster begins at the first
+    /// feature level, and may be ready a moment before it raises that level.
+    pub(crate) async fn ready(&self) {
+        self.client.ready().await;
+        let cluster = self.inner.ledger().watch_cluster_info();
+        until("the feature level rises", async || cluster.borrow().cluster.level == Level::KNOWN)
+            .await;
     }
     pub(crate) async fn stop(self) {
         self.inner.stop().await;

@@ -5,6 +5,7 @@
 use crate::support::replicas::{Partition, compare_at_end};
 use crate::support::test_lock::ClusterPermit;
 use proto::RiderId;
+use proto::machine::Level;
 use reqwest::header::HeaderMap;
 use rustix::process::{
     Pid, Resource, Rlimit, Signal, WaitId, WaitIdOptions, getrlimit, setrlimit, waitid,
@@ -147,8 +148,7 @@ impl Cluster {
         let mut cluster =
             Self::prepare(ClusterPermit::acquire_exclusive(), count, flags, HeaderMap::new());
         cluster.has_default_timers = true;
-        (1..=count).for_each(|id| cluster.spawn(id));
-        cluster.wait_until_converged().await;
+        cluster.bootstrap(count).await;
         cluster
     }
 
@@ -165,11 +165,23 @@ impl Cluster {
         headers: HeaderMap,
     ) -> Self {
         let mut cluster = Self::prepare(permit, count, flags, headers);
-        for id in 1..=count {
-            cluster.spawn(id);
-        }
-        cluster.wait_until_converged().await;
+        cluster.bootstrap(count).await;
         cluster
+    }
+
+    /// Starts the prepared nodes 1 to `count`, and waits until they serve all features. A new
+    /// cluster begins at the first feature level, and may be ready a moment before it raises it.
+    pub(crate) async fn bootstrap(&mut self, count: u64) {
+        (1..=count).for_each(|id| self.spawn(id));
+        self.wait_until_converged().await;
+        self.wait_for_level(Level::KNOWN).await;
+    }
+
+    /// Waits until all nodes report this feature level of the cluster.
+    pub(crate) async fn wait_for_level(&self, level: Level) {
+        for node in self.running() {
+            self.at(node).wait_for_field("/v1/cluster", "level", level.0).await;
+        }
     }
 
     /// Prepares nodes 1 to `count` with one seed list, and starts none of them.
