@@ -114,6 +114,19 @@ mod tests {
         }
     }
 
+    /// Archive databases keep these bytes for years. They were computed with Python's package
+    /// `cryptography`.
+    #[test]
+    fn the_bytes_of_a_row_and_the_name_of_a_segment_are_frozen() {
+        let key = DataKey(Secret([7; 32]));
+        let row: String = key.seal(b"key", b"ride").iter().map(|it| format!("{it:02x}")).collect();
+        let salt = "42807dd6c6c0a1ce3b3de003a2431ce692fd8c95d3e5a2bb";
+        assert_eq!(row, format!("{salt}c7d3230c3e69651eadd41ce1cd7724e276719d12"));
+
+        let segment = Segment { bytes: 0, digest: 42, upto: (0, 0), at: WallMs(0) };
+        assert_eq!(key.segment_ref(1, &segment).digest, 0x8908_ff69_266d_ed93);
+    }
+
     #[test]
     fn ids_from_a_wrong_clock_leave_the_present_out() {
         let mut times = TimeRanges::default();
