@@ -24,7 +24,7 @@ impl Level {
     pub const FIRST: Self = Self(1);
     /// The level of release 0.2.0.
     pub const SECOND: Self = Self(2);
-    /// The level of release 0.3.0. What it stores may change until that release.
+    /// The level of release 0.3.0.
     pub const THIRD: Self = Self(3);
     /// The highest level that this build supports.
     pub const KNOWN: Self = Self::THIRD;

@@ -18,7 +18,8 @@
 //!
 //! The fixtures have no tenants, second region, cursors of sinks, surge tables or learned travel
 //! times. Events and the responses to idempotency keys are in them, but expire after a day, so none
-//! is requested. `proto/fixtures` has the bytes of all these.
+//! is requested. `proto/fixtures` has the bytes of all these. The fixtures have no archive database
+//! either.
 
 mod archive;
 mod write;

@@ -10,16 +10,16 @@ use proto::machine::Level;
 use std::mem::take;
 
 /// The names of the released levels, in order.
-const RELEASED: [&str; 2] = ["Level::FIRST", "Level::SECOND"];
+const RELEASED: [&str; 3] = ["Level::FIRST", "Level::SECOND", "Level::THIRD"];
 /// The lines of shipped code that name a level other than the unreleased one.
-const RELEASED_USES: usize = 23;
+const RELEASED_USES: usize = 57;
 /// The fields and variants of the released levels, where types are stored or sent between nodes.
 const RELEASED_MEMBERS: [(&str, usize); 5] = [
-    ("domain/src/", 126),
-    ("ledger/src/", 248),
-    ("node/forwarding/src/", 32),
+    ("domain/src/", 128),
+    ("ledger/src/", 255),
+    ("node/forwarding/src/", 39),
     ("node/src/regions/sealed.rs", 16),
-    ("proto/src/", 2298),
+    ("proto/src/", 2372),
 ];
 /// The ends of the lines that begin a table from which a macro declares such types.
 const TABLES: [&str; 4] = ["codes! {", "commands! {", "reasons! {", "Request) {"];

@@ -56,8 +56,12 @@ impl Writer {
 
     /// Registers a driver who takes shared rides and deliveries too, and puts them on duty.
     async fn driver(&self, name: &str, at: LatLng) -> String {
-        let vehicle = json!({ "type": "SEDAN", "boxes": 2, "capabilities": ["shared"] });
-        let new = json!({ "name": name, "vehicle": vehicle, "kyc_verified": true });
+        let vehicle = json!({
+            "type": "SEDAN", "boxes": 2, "capabilities": ["shared"], "licence_number": "V 1",
+        });
+        let new = json!({
+            "name": name, "vehicle": vehicle, "kyc_verified": true, "licence_number": "D 1",
+        });
         let driver = self.send("POST /v1/drivers", new).await;
         let driver = driver["driver_id"].as_str().unwrap();
         self.cluster.at(1).go_online(driver, at).await;
@@ -108,6 +112,10 @@ impl Writer {
             "name": "Sampletown", "currency": "EUR", "languages": ["en"], "time_zone": "UTC",
             "rings": [ring.map(|[north, east]| [lat + north, lng + east])],
             "distance_unit": "mi",
+            "seller": {
+                "name": "Sample Cabs", "terms_url": "https://example.com/terms",
+                "privacy_url": "https://example.com/privacy",
+            },
         });
         let methods = ["CARD", "CASH", "WALLET"];
         // The operator takes all steps, and no car moves. With a top speed, each bill would wait.
@@ -232,7 +240,7 @@ impl Writer {
         // Without an objection, this bill would be charged once the fixtures are three days old.
         let (_, trip) = self.start(kim, lee, at, json!({})).await;
         let payment = self.end(lee, &trip, json!({}), "WAITING").await;
-        self.send(&format!("POST {payment}/objection"), json!({})).await;
+        self.send(&format!("POST {payment}/objection"), json!({ "reason": "a detour" })).await;
 
         // The driver's share of a bill is 4.80, and the settlement has halved the first.
         let earned = json!([{ "currency": "EUR", "balance_minor": 240 + 100, "held_minor": 480 }]);
@@ -264,14 +272,16 @@ impl Writer {
         self.keep([format!("/v1/logins/{person}")]);
     }
 
-    /// Stores a contact, a sign-in, a ride for later and an erasure.
+    /// Stores a contact, a note of staff, a sign-in, a ride for later and an erasure.
     async fn people(&mut self, round: &str, at: LatLng) {
         let cal = self.rider(&format!("cal {round}")).await;
         let contact = format!("/v1/riders/{cal}/contact");
         self.send(&format!("PUT {contact}"), json!({ "mail": "cal@example.com" })).await;
         let device = json!({ "kind": "fcm", "token": "token1" });
         self.send(&format!("PUT /v1/riders/{cal}/devices/phone"), device).await;
-        self.keep([contact]);
+        let notes = format!("/v1/riders/{cal}/notes");
+        self.send(&format!("POST {notes}"), json!({ "text": "Travels with a dog." })).await;
+        self.keep([contact, notes]);
         self.sign_in(&cal).await;
 
         let pickup_at = time(now_ms() + DAY_MS).to_string();
@@ -376,8 +386,7 @@ pub(super) async fn write(release: &Release) {
 
     let emulator = Emulator::start(&[]).await;
     let mut cluster = release.cluster(3, &[&table_from("payments", emulator.file())]).await;
-    (1..=3).for_each(|node| cluster.spawn(node));
-    cluster.wait_until_converged().await;
+    cluster.bootstrap(3).await;
     cluster.wait_until_balanced().await;
     let mut writer = Writer { cluster, emulator, expected: Expected::default(), paths: Vec::new() };
     writer.documents().await;
