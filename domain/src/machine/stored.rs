@@ -237,7 +237,7 @@ impl StateMachine for Machine {
     }
 
     /// The records that each person has stay in `values`. They are decoded once, for the indexes
-    /// and because a [`Table`](super::table::Table) must be able to decode all that it reads.
+    /// and because a `Table` must be able to decode all that it reads.
     #[expect(clippy::wildcard_enum_match_arm, reason = "`restore` handles every kind")]
     fn restore_all(&mut self, values: Arc<dyn StoredValues>) -> Result<(), CodecError> {
         self.share_values(Arc::clone(&values));

@@ -1,7 +1,7 @@
 //! The archive database of a region, and its faults. It has one fault at a time, whatever happens
 //! to the nodes, and none of them may lose a record.
 //!
-//! The database holds a segment for [`LOCAL_MS`] before the nodes evict it. So it may lose the
+//! The database holds a segment for `LOCAL_MS` before the nodes evict it. So it may lose the
 //! uploads of a shorter time, but no more. If it goes back further, an operator restores the newest
 //! copy. That loses the uploads since the fault began, so it too happens within that time.
 
