@@ -80,14 +80,15 @@ pub(super) fn check_no_duplicate_notifications(journal: &DeliveryLog) -> Vec<Vio
 }
 
 /// **Each notification to a rider tells of a change that a consumer of events has too.** `consumed`
-/// are its messages. The changes of drivers' records have no messages.
+/// are its messages. Warnings and the changes of drivers' records have no messages.
 pub(super) fn check_notifications_match_events<'a>(
     journal: &DeliveryLog,
     consumed: impl Iterator<Item = &'a EventId>,
 ) -> Vec<Violation> {
     let command = |event: EventId| (event.partition, event.index);
     let commands: BTreeSet<_> = consumed.copied().map(command).collect();
-    let is_true = |id: &str| event_of(id).is_some_and(|event| commands.contains(&command(event)));
+    let is_known = |event| commands.contains(&command(event)) || journal.warnings.contains(&event);
+    let is_true = |id: &str| event_of(id).is_some_and(is_known);
     let wrong = journal.arrived_ms.keys().filter(|id| id.contains("/rdr_") && !is_true(id));
     wrong
         .map(|id| {

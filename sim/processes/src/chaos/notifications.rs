@@ -16,7 +16,7 @@ use sim_harness::payments::{
     FaultGenerator, Faults, HttpOutcome, Request, RequestFault, read, respond,
 };
 use sim_harness::random::SeededRng;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -30,6 +30,8 @@ const ACCOUNT: &str =
 /// Where nodes get the access token for pushes. Such requests meet no fault.
 const TOKEN_PATH: &str = "/token";
 const TOKEN: &str = r#"{ "access_token": "test", "expires_in": 3600 }"#;
+/// The notices that a timer causes while the ride stays in its state, so no topic has their events.
+const WARNINGS: [&str; 3] = ["driver_overdue", "overdue", "safety_check"];
 
 /// The pushes and SMS of a run, as the services have counted them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -52,6 +54,8 @@ pub(super) struct DeliveryLog {
     pub(super) times: BTreeMap<String, u32>,
     /// When the first request with each of these ids arrived, in milliseconds since 1970.
     pub(super) arrived_ms: BTreeMap<String, u64>,
+    /// The events whose push is one of [`WARNINGS`]. If that push fails, an SMS has the same event.
+    pub(super) warnings: BTreeSet<EventId>,
     pub(super) figures: NotificationStats,
 }
 
@@ -72,6 +76,12 @@ pub(super) fn event_of(notification: &str) -> Option<EventId> {
     notification.split('/').next()?.parse().ok()
 }
 
+/// Returns true if the body of a request is a push with one of [`WARNINGS`].
+fn is_warning(body: &str) -> bool {
+    serde_json::from_str::<Value>(body)
+        .is_ok_and(|push| WARNINGS.iter().any(|name| push["message"]["data"]["notice"] == *name))
+}
+
 /// The services without their clock.
 #[derive(Debug)]
 struct ServicesState {
@@ -88,7 +98,7 @@ impl ServicesState {
         if request.path == TOKEN_PATH {
             return reply(200, TOKEN);
         }
-        let DeliveryLog { times, arrived_ms, figures } = &mut self.journal;
+        let DeliveryLog { times, arrived_ms, warnings, figures } = &mut self.journal;
         let delivered = match request.path.rsplit('/').next() {
             Some("messages:send") => &mut figures.pushes,
             Some("Messages.json") => &mut figures.sms,
@@ -96,6 +106,7 @@ impl ServicesState {
         };
         let Some(id) = &request.idempotency_key else { return reply(400, "") };
         arrived_ms.entry(id.clone()).or_insert(now.0);
+        warnings.extend(event_of(id).filter(|_| is_warning(&request.form)));
         let fate = self.fault_generator.next(now);
         let is_delivered = match fate {
             RequestFault::NoFault | RequestFault::Slow | RequestFault::ResponseLost { .. } => true,
@@ -224,6 +235,24 @@ mod tests {
         let times = BTreeMap::from([(event, 1_000.0)]);
         let delays = journal.delays(&times);
         assert_eq!((delays.n, delays.max), (1, 250.0));
+    }
+
+    #[test]
+    fn a_warning_and_its_sms_need_no_message_for_consumers() {
+        let fault_generator = FaultGenerator::new(SeededRng::of(1, "notices"));
+        let mut services = ServicesState { fault_generator, journal: DeliveryLog::default() };
+        let push = |notice| json!({ "message": { "data": { "notice": notice } } }).to_string();
+        for (id, path, form) in [
+            ("evt_1_5_0/rdr_A/fcm/0", "messages:send", push("driver_overdue")),
+            ("evt_1_5_0/rdr_A/sms/0", "Messages.json", "Body=late".to_owned()),
+            ("evt_1_6_0/rdr_A/fcm/0", "messages:send", push("arrived")),
+        ] {
+            let (method, path, idempotency_key) = ("POST".into(), path.into(), Some(id.into()));
+            let request = Request { method, path, form, idempotency_key, api_key: None };
+            services.handle(&request, WallMs(0));
+        }
+        let violations = invariants::check_notifications_match_events(&services.journal, [].iter());
+        assert!(violations.len() == 1 && violations[0].what.contains("evt_1_6"), "{violations:?}");
     }
 
     #[tokio::test]
