@@ -288,7 +288,7 @@ function offer(title, link, before, firm) {
                     digits.focus();
                 }
                 if (link.join && isFinal) back.hidden = false;
-                problem.classList.toggle('bad', card.hidden || !!card_last4);
+                problem.classList.toggle('bad', !!card.hidden || !!card_last4);
                 problem.textContent = whyNotRedeemed(error, link, !!card_last4);
             }
             button.disabled = newcomer.disabled = false;

@@ -58,7 +58,7 @@ jobs:
 
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
 
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -6,7 +6,7 @@
 //! cargo run -- node --single
 //! cargo run -p api --example ride   # or add another node's address, such as 127.0.0.1:8002
 //! ```
-#![expect(clippy::print_stdout, reason = "the example shows its progress")]
+#![cfg_attr(not(test), expect(clippy::print_stdout, reason = "the example shows its progress"))]
 
 use api::client::{Client, Config, Party};
 use api::{BookingStatus, Fix, NewBooking, NewDriver, NewVehicle};

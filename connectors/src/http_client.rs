@@ -162,8 +162,9 @@ pub fn builder(url: &Url, within: Duration) -> ClientBuilder {
         .redirect(redirect::Policy::none());
     match url.scheme() {
         "https" => client.https_only(true),
-        // A proxy is on another machine, and could change the responses.
-        _ => client.no_proxy(),
+        // A proxy is on another machine, and could change the responses. Plain HTTP needs no
+        // certificate authority, and reqwest would fail if the machine had none.
+        _ => client.no_proxy().tls_certs_only([]),
     }
 }
 

@@ -30,8 +30,7 @@ pub fn client(authority: Option<&Path>) -> Result<Arc<ClientConfig>, String> {
     if let Some(file) = authority.filter(|_| roots.is_empty()) {
         return Err(format!("sslrootcert {} has no certificate in PEM format", file.display()));
     }
-    #[expect(deprecated, reason = "it only lacks post-quantum keys, and the binary has no other")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| format!("cannot use TLS: {error}"))?

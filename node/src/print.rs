@@ -45,7 +45,7 @@ pub fn finish(command: &str, done: Result<impl Display, impl Display>) -> ExitCo
 /// Formats one record as a table: one field per line, without the fields that are `None`.
 pub fn record(fields: impl IntoIterator<Item = (&'static str, Option<String>)>) -> String {
     let mut table = Table::new();
-    table.load_preset(presets::UTF8_FULL_CONDENSED);
+    table.load_style(presets::UTF8_FULL_CONDENSED);
     for (name, value) in fields {
         if let Some(value) = value {
             table.add_row([name.to_owned(), printable(&value).into_owned()]);
@@ -61,6 +61,6 @@ pub fn list<const N: usize>(
 ) -> String {
     let rows = rows.into_iter().map(|row| row.map(|cell| printable(&cell).into_owned()));
     let mut table = Table::new();
-    table.load_preset(presets::UTF8_FULL_CONDENSED).set_header(header).add_rows(rows);
+    table.load_style(presets::UTF8_FULL_CONDENSED).set_header(header).add_rows(rows);
     table.to_string()
 }

@@ -11,7 +11,7 @@ ENTRYPOINT ["/usr/bin/hansom"]
 CMD ["node", "--config", "/etc/hansom/hansom.toml"]
 
 # For trials only: the dev profile builds in a third of the time, but its nodes are much slower.
-FROM docker.io/library/rust:1.95.0-bookworm AS compiler
+FROM docker.io/library/rust:1.100.1-bookworm AS compiler
 WORKDIR /source
 COPY . .
 RUN RUSTFLAGS='' cargo rustc --locked -p hansom --bin hansom --no-default-features \

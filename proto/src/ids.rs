@@ -152,21 +152,26 @@ macro_rules! wide_id {
 
 wide_id!(
     /// A rider's request for a ride.
-    BookingId, "bkg_"
+    BookingId,
+    "bkg_"
 );
 wide_id!(
     /// A ride with an assigned driver, from accept to end.
-    TripId, "trp_"
+    TripId,
+    "trp_"
 );
 wide_id!(
     /// An offer of one booking to one driver.
-    OfferId, "off_"
+    OfferId,
+    "off_"
 );
 
 wide_id!(
     /// The payment of a trip's bill, or of a tip after the ride. It has the bits of the trip's id,
     /// so a trip has at most one of each.
-    PaymentId, "pay_", flag = TIP_FLAG
+    PaymentId,
+    "pay_",
+    flag = TIP_FLAG
 );
 
 impl PaymentId {
@@ -292,15 +297,18 @@ macro_rules! party_id {
 
 party_id!(
     /// A person who books rides.
-    RiderId, "rdr_"
+    RiderId,
+    "rdr_"
 );
 party_id!(
     /// A person who drives riders.
-    DriverId, "drv_"
+    DriverId,
+    "drv_"
 );
 party_id!(
     /// A queue zone: a place, such as an airport, where drivers wait for their turn.
-    ZoneId, "zon_"
+    ZoneId,
+    "zon_"
 );
 
 impl RiderId {

@@ -98,7 +98,7 @@ pub struct Report {
 /// A table of two columns: names to the left, figures to the right.
 pub(crate) fn two_column_table(rows: &[(String, String)]) -> Table {
     let mut table = Table::new();
-    table.load_preset(presets::UTF8_BORDERS_ONLY);
+    table.load_style(presets::UTF8_BORDERS_ONLY);
     for (name, figure) in rows {
         table.add_row([name, figure]);
     }

@@ -40,7 +40,6 @@ use proto::Code;
 use reqwest::StatusCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -126,7 +125,7 @@ impl Credentials {
 }
 
 /// Accepts any text, because clap would print a refused value.
-fn parse_secret(text: &str) -> Result<Secret, Infallible> {
+fn parse_secret(text: &str) -> Result<Secret, !> {
     Ok(Secret::new(text.trim()))
 }
 
@@ -307,14 +306,12 @@ async fn open(
 /// Returns a client that trusts `--ca-file`, and waits this long for a response.
 fn client(target: &NodeOption, within: Duration) -> Result<reqwest::Client, ToolError> {
     let (node, _) = address(target, "");
-    let mut builder = reqwest::Client::builder().timeout(within);
-    for authority in target.bearer.authorities() {
-        builder = builder.add_root_certificate(authority.clone());
-    }
+    let authorities = target.bearer.authorities().to_vec();
+    let mut builder = reqwest::Client::builder().timeout(within).tls_certs_merge(authorities);
     // Without TLS, the proxy in `HTTP_PROXY` could read the token. It could not reach a node on
     // this machine either.
     if !node.starts_with("https://") {
-        builder = builder.no_proxy();
+        builder = builder.no_proxy().tls_certs_only([]);
     }
     builder.build().map_err(|source| ToolError::Unreachable { node, source })
 }

@@ -155,9 +155,9 @@ fn table(result: &Reconciliation) -> String {
 /// Returns when the first day begins, and when the last one ends.
 fn period(args: &ReconcileArgs, now: WallMs) -> Result<(WallMs, WallMs), ReconcileError> {
     let now = jiff::Timestamp::from_millisecond(i64::try_from(now.0).unwrap_or(i64::MAX))?;
-    let today = now.to_zoned(TimeZone::UTC).date();
+    let today = now.to_zoned_datetime(TimeZone::UTC).date();
     let begins = |date: Date| -> Result<WallMs, jiff::Error> {
-        let at = date.to_zoned(TimeZone::UTC)?.timestamp().as_millisecond();
+        let at = date.to_zoned_datetime(TimeZone::UTC)?.timestamp().as_millisecond();
         Ok(WallMs(u64::try_from(at).unwrap_or(0)))
     };
     let from = args.from.map_or_else(|| today.yesterday(), Ok)?;

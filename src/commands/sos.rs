@@ -20,7 +20,6 @@ use serde_json::json;
 #[cfg(feature = "tools")]
 use sim_harness::sos::centre::{CentreArgs, run_centre};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::process::ExitCode;
 use std::sync::Arc;
 use texts::{details, format_receipt, format_summary, table};
@@ -232,7 +231,7 @@ async fn watch(context: &CommandContext, options: &str) -> Result<(), CommandErr
 }
 
 /// Prints each incident, and each change except of its position.
-async fn follow(context: &CommandContext, options: &str) -> Result<Infallible, CommandError> {
+async fn follow(context: &CommandContext, options: &str) -> Result<!, CommandError> {
     let mut changes = context.client.watch_incidents();
     let mut shown: BTreeMap<IncidentId, Incident> = BTreeMap::new();
     loop {

@@ -256,19 +256,15 @@ fn sign(
     // The set may also have the public keys of another issuer.
     let shared = |key| {
         let Jwk { common, algorithm } = serde_json::from_value(key).ok()?;
-        match algorithm {
-            AlgorithmParameters::OctetKey(key) => Some((common.key_id, key.value)),
-            AlgorithmParameters::EllipticCurve(_)
-            | AlgorithmParameters::RSA(_)
-            | AlgorithmParameters::OctetKeyPair(_) => None,
-        }
+        let AlgorithmParameters::OctetKey(key) = algorithm else { return None };
+        Some((common.key_id, key.value))
     };
     let (kid, secret) = keys.into_iter().rev().find_map(shared).ok_or_else(not_ours)?;
     let secret = URL_SAFE_NO_PAD.decode(secret).map_err(|_| not_ours())?;
     let header = Header { kid, ..Header::new(Algorithm::HS256) };
     let iat = auth::numeric_date(SystemClock::new().wall());
     let claims = Claims { aud: cluster, role, sub: subject, tenant, iat, exp, nbf: None };
-    Ok(jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(&secret))?)
+    Ok(jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(&secret)?)?)
 }
 
 #[cfg(test)]

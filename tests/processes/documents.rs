@@ -181,7 +181,6 @@ async fn documents_are_set_from_a_file_and_restored_and_features_are_switched() 
     }
 }
 
-#[expect(clippy::print_stdout, reason = "prints the measurements")]
 fn show(mut took: Vec<Duration>) {
     took.sort();
     let at = |percent: usize| took[(took.len() * percent).div_ceil(100) - 1];

@@ -9,7 +9,6 @@
 //! [`support::test_lock::ClusterPermit`]. No test waits for a fixed time. It polls until the
 //! expected event has happened, and otherwise fails with the nodes' logs. A node that panicked or
 //! logged an error fails the test that used it.
-#![expect(clippy::unwrap_used, reason = "a test's helpers may fail it")]
 
 #[cfg_attr(
     not(feature = "slow-tests"),

@@ -164,7 +164,6 @@ impl<'a> Failover<'a> {
     }
 
     /// Compares what both clients received with the log.
-    #[expect(clippy::print_stdout, reason = "prints the measurement")]
     async fn compare(self, trip: Option<&str>) {
         let Self { cluster, next, booking, driver, phone, listener, slowest_ms, .. } = self;
         println!("both clients moved after {slowest_ms} ms");

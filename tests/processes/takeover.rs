@@ -44,7 +44,6 @@ async fn first_served(since: Instant, status: u16, request: impl Fn() -> Request
     now() - since
 }
 
-#[expect(clippy::print_stdout, reason = "prints the measurements")]
 fn show(what: &str, mut took: Vec<Duration>) {
     took.sort();
     let median = took[took.len() / 2];

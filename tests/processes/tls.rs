@@ -53,7 +53,7 @@ impl TlsCluster {
         let cluster =
             Cluster::prepare(turn, 1, &[&[&*cert, &*key], more].concat(), HeaderMap::new());
         let authority = connectors::http_client::authorities(&fixture("ca.pem")).unwrap().remove(0);
-        let client = reqwest::Client::builder().no_proxy().add_root_certificate(authority);
+        let client = reqwest::Client::builder().no_proxy().tls_certs_only([authority]);
         let mut node = Self { cluster, client: client.build().unwrap(), files };
         node.install("old.pem", "old.key");
         node.cluster.spawn(1);
@@ -198,4 +198,17 @@ async fn a_region_learns_over_tls_that_another_one_has_taken_its_city() {
     }
     two.command("region take 1").await;
     one.wait_for_text("/v1/regions", r#""region":2"#).await;
+}
+
+#[tokio::test]
+async fn commands_reach_a_node_without_tls_from_a_machine_without_authorities() {
+    let cluster = Cluster::start(1, &[]).await;
+    let empty = tempfile::tempdir().unwrap();
+    for arguments in ["ring", "client quote --rider bo --from 41.15,-8.61 --to 41.16,-8.63"] {
+        let mut command = hansom();
+        command.args(arguments.split(' ')).arg(format!("--node=http://{}", cluster.http(1)));
+        command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", empty.path());
+        let (status, out, stderr) = run(command).await;
+        assert_eq!(status, 0, "{arguments}: {out}{stderr}");
+    }
 }

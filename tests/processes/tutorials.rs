@@ -22,10 +22,9 @@ struct Step<'a> {
 fn steps(page: &str) -> Vec<Step<'_>> {
     let mut steps: Vec<Step<'_>> = Vec::new();
     let parts: Vec<&str> = page.split("\n```").collect();
-    for pair in parts.chunks_exact(2) {
-        let is_run =
-            !pair[0].trim_end().lines().last().is_some_and(|line| line.starts_with(NOT_RUN));
-        match pair[1].split_once('\n').unwrap() {
+    for [prose, block] in parts.as_chunks().0 {
+        let is_run = !prose.trim_end().lines().last().is_some_and(|line| line.starts_with(NOT_RUN));
+        match block.split_once('\n').unwrap() {
             ("sh", commands) if is_run => steps.push(Step { commands, shown: String::new() }),
             ("sh", _) => {}
             (_, shown) => steps.last_mut().unwrap().shown.extend([shown, "\n"]),

@@ -1,7 +1,6 @@
 //! The house rules that a machine can check and the compiler does not: which crate may see which,
 //! what may stand at the top, what may be named where, how long a file may be. Each failure lists
 //! every place at once and says what to do instead.
-#![expect(clippy::unwrap_used, reason = "a test's helpers may fail it")]
 
 mod browsers;
 mod imports;
@@ -346,7 +345,8 @@ fn every_crate_obeys_the_workspace_lints() {
     let mut wrong = Vec::new();
     for (path, manifest) in files(&["Cargo.toml"]) {
         let obeys = table(&manifest, "[lints]").any(|(_, line)| line.trim() == "workspace = true");
-        if !obeys {
+        // That crate has no code, and Cargo cannot both inherit lints and allow one of them.
+        if !obeys && path != "tests/workspace-hack/Cargo.toml" {
             wrong.push(format!("{path} lacks `[lints] workspace = true`"));
         }
     }

@@ -125,7 +125,7 @@ function idleScreen(advice) {
     };
 }
 
-/** @param {NonNullable<typeof offer>} offer @returns {Screen} */
+/** @param {NonNullable<typeof import('./shift.js').offer>} offer @returns {Screen} */
 function offerScreen(offer) {
     const {
         offer_id,

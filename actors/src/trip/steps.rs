@@ -122,7 +122,7 @@ impl Trips {
 /// Returns where the car of a trip is. `None` if the driver was not seen lately, or is believed
 /// anyway.
 pub(super) async fn last_position(peers: &Peers, trip: &Trip) -> Option<LastPosition> {
-    let driver = Some(trip.driver).filter(|_| trip.top_speed_kmh > 0)?;
+    let driver = (trip.top_speed_kmh > 0).then_some(trip.driver)?;
     peers.last_position(driver).await
 }
 

@@ -123,18 +123,19 @@ impl Transport for reqwest::Client {
 
 /// Returns a pool of real connections. It trusts `authorities` besides those of this machine.
 pub fn connections(authorities: &[Certificate]) -> Result<Arc<dyn Transport>, BuildError> {
-    let pool = authorities
-        .iter()
-        .cloned()
-        .fold(reqwest::Client::builder(), reqwest::ClientBuilder::add_root_certificate)
-        // Requests go to the chosen node only, never through a proxy from the environment or a
-        // redirect.
-        .no_proxy()
-        .redirect(reqwest::redirect::Policy::none())
-        .tcp_nodelay(true)
-        .connect_timeout(CONNECT_TIMEOUT)
-        .pool_max_idle_per_host(IN_FLIGHT_PER_NODE)
-        .build()?;
+    let builder = || {
+        reqwest::Client::builder()
+            .tls_certs_merge(authorities.iter().cloned())
+            // Requests go to the chosen node only, never through a proxy from the environment or a
+            // redirect.
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .tcp_nodelay(true)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .pool_max_idle_per_host(IN_FLIGHT_PER_NODE)
+    };
+    // reqwest fails if the machine has no certificate authority, but plain HTTP needs none.
+    let pool = builder().build().or_else(|_| builder().tls_certs_only([]).build())?;
     Ok(Arc::new(pool))
 }
 

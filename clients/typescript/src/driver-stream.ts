@@ -30,9 +30,6 @@ export interface DriverStream extends AsyncIterable<Message> {
 
 /** Returns the stream of a driver. It connects when its loop begins. */
 export function driverStream(transport: Transport, id: string, options: StreamOptions): DriverStream {
-    if (typeof WebSocket === 'undefined') {
-        throw new TypeError('there is no global WebSocket; start Node.js 20 with --experimental-websocket');
-    }
     let socket: WebSocket | undefined;
     // A WebSocket hides why it was refused. So a read of the driver comes first: it finds a live node,
     // renews an expired token, and reports a final refusal.

@@ -3,7 +3,6 @@
 use futures_util::future::BoxFuture;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -28,9 +27,9 @@ pub(super) struct Handshake {
 impl<S: Stream> MakeTlsConnect<S> for Tls {
     type Stream = BoxStream;
     type TlsConnect = Handshake;
-    type Error = Infallible;
+    type Error = !;
 
-    fn make_tls_connect(&mut self, host: &str) -> Result<Handshake, Infallible> {
+    fn make_tls_connect(&mut self, host: &str) -> Result<Handshake, !> {
         Ok(Handshake { tls: Arc::clone(&self.0), host: host.to_owned() })
     }
 }

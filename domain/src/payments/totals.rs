@@ -55,7 +55,7 @@ pub fn date_at(at: WallMs, zone: &TimeZone) -> Option<Date> {
 
 /// Returns when a day begins in a time zone. `None` before 1970.
 pub fn midnight(date: Date, zone: &TimeZone) -> Option<WallMs> {
-    let at = date.to_zoned(zone.clone()).ok()?.timestamp().as_millisecond();
+    let at = date.to_zoned_datetime(zone.clone()).ok()?.timestamp().as_millisecond();
     u64::try_from(at).ok().map(WallMs)
 }
 

@@ -522,7 +522,7 @@ impl Cities {
         const DAY_MINUTES: i32 = 24 * 60;
         let zone = self.time_zone(id);
         let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
-        let local = at.unwrap_or_default().to_zoned(zone);
+        let local = at.unwrap_or_default().to_zoned_datetime(zone);
         let day = i32::from(local.weekday().to_monday_zero_offset());
         let minute = day * DAY_MINUTES + i32::from(local.hour()) * 60 + i32::from(local.minute());
         u16::try_from(minute).unwrap_or(0)

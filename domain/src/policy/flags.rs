@@ -210,7 +210,7 @@ impl ValidatedFlag {
 /// Returns when a day ends in UTC.
 fn end_of(day: &str) -> Option<WallMs> {
     let next = day.parse::<Date>().ok()?.tomorrow().ok()?;
-    let at = next.to_zoned(TimeZone::UTC).ok()?.timestamp().as_millisecond();
+    let at = next.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp().as_millisecond();
     u64::try_from(at).ok().map(WallMs)
 }
 

@@ -58,7 +58,7 @@ async fn impossible_cuts(seeded_bugs: SeededBugs) -> usize {
     let second = (2..=GROUPS).map(GroupId).find(|it| cluster.leader(*it) != Some(near)).unwrap();
     cluster.board.delay(near, cluster.leader(second).unwrap(), Duration::from_millis(40));
     let client = async {
-        for n in 0.. {
+        for n in 0..u64::MAX {
             cluster.set(GROUP, &format!("n={n:06}")).await;
             cluster.set(second, &format!("n={n:06}")).await;
         }

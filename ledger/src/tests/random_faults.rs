@@ -22,7 +22,7 @@ type Acked = Arc<Mutex<BTreeMap<GroupId, u64>>>;
 
 /// Counts upwards in a group for ever.
 async fn count_up(board: Switchboard, group: GroupId, acked: Acked) {
-    for n in 1u64.. {
+    for n in 1..u64::MAX {
         'this: loop {
             for ledger in board.up() {
                 if ledger.propose(group, format!("+n={n}").into()).await.is_ok() {

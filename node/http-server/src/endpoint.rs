@@ -101,9 +101,11 @@ impl<S: Gate> Routes<S> {
         methods: Vec<HttpMethod>,
         schemas: Vec<(String, RefOr<Schema>)>,
     ) -> Self {
-        let parameters = operation.parameters.iter().flatten();
-        let in_query = parameters.filter(|it| it.parameter_in == ParameterIn::Query);
-        endpoint.query = in_query.map(|it| it.name.clone()).collect();
+        let in_query = operation.parameters.iter().flatten().filter_map(|it| match it {
+            RefOr::T(it) if it.parameter_in == ParameterIn::Query => Some(it.name.clone()),
+            RefOr::T(_) | RefOr::Ref(_) => None,
+        });
+        endpoint.query = in_query.collect();
         let gated = Gated(Arc::new(endpoint));
         let mut router = MethodRouter::new();
         for method in &methods {

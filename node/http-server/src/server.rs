@@ -9,7 +9,6 @@ use axum::Router;
 use forwarding::net;
 use forwarding::net::BoxStream;
 use forwarding::net::connections::{ConnectionPermit, Connections, EvictionSignal};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use stream::ClientStream;
@@ -44,7 +43,7 @@ impl ClientListener {
     }
 
     /// Like [`Self::serve`], but keeps the listener, so that it can serve other endpoints later.
-    pub async fn serve_temporarily(&mut self, endpoints: Router) -> Infallible {
+    pub async fn serve_temporarily(&mut self, endpoints: Router) -> ! {
         loop {
             let (stream, permit, mut evicted) = self.accept().await;
             let endpoints = endpoints.clone();

@@ -98,8 +98,7 @@ pub struct Tls {
 impl Tls {
     /// Reads the certificate and its key.
     pub fn open(files: &TlsFiles) -> Result<Arc<Self>, BadCertificate> {
-        #[expect(deprecated, reason = "it only lacks post-quantum keys, and we have no other")]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let certificate = Certificate::read(files, &provider)?;
         let current = Arc::new(CurrentCertificate(ArcSwap::from_pointee(certificate)));
         let mut server = ServerConfig::builder_with_provider(provider)

@@ -18,7 +18,6 @@ use http_server::sse::{HEARTBEAT_INTERVAL, RECONNECT_DELAY, wait_for_expiry};
 use proto::Scope;
 use proto::record::CityId;
 use serde::Deserialize;
-use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::time::timeout;
 use utoipa::IntoParams;
@@ -91,7 +90,7 @@ pub(crate) async fn live(
         Some((event, tab))
     });
     let events = stream::iter([retry, event("extent", &extent, 0)]).chain(events);
-    let events = events.map(Ok::<_, Infallible>);
+    let events = events.map(Ok::<_, !>);
     let events =
         events.take_until(Box::pin(wait_for_expiry(Arc::clone(&app.http), call.principal())));
     // axum's `Sse` would copy each event for each tab.

@@ -60,6 +60,6 @@ impl Retention {
 }
 
 fn midnight(day: &str) -> Option<WallMs> {
-    let begins = day.parse::<Date>().ok()?.to_zoned(TimeZone::UTC).ok()?;
+    let begins = day.parse::<Date>().ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
     begins.timestamp().as_millisecond().try_into().ok().map(WallMs)
 }

@@ -9,15 +9,14 @@ use domain::policy::app_version::find_unmet_minimum;
 use http_server::guard::APP_VERSION;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
-use std::convert::Infallible;
 
 /// The header `X-App-Version` of a request.
 #[derive(Default)]
 pub(crate) struct AppVersion(Option<HeaderValue>);
 
 impl FromRequestParts<App> for AppVersion {
-    type Rejection = Infallible;
-    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Infallible> {
+    type Rejection = !;
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, !> {
         Ok(Self(parts.headers.get(APP_VERSION).cloned()))
     }
 }

@@ -98,9 +98,7 @@ impl HttpTransport {
         }
         // Regions call each other directly, even if other services are behind a proxy.
         let client = http_client::builder(url, POST_TIMEOUT).no_proxy();
-        let authorities = self.authorities.iter().cloned();
-        let client =
-            authorities.fold(client, reqwest::ClientBuilder::add_root_certificate).build()?;
+        let client = client.tls_certs_merge(self.authorities.iter().cloned()).build()?;
         Ok(kept.get_or_init(|| client).clone())
     }
 }

@@ -302,7 +302,7 @@ impl Streams {
     async fn poll_periodically<S: StreamState>(&self, kind: &StreamSet<S>) {
         let mut every = interval(POLL_INTERVAL);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        for turn in 0.. {
+        for turn in 0..u64::MAX {
             every.tick().await;
             self.send_new_events(kind, Some(turn)).await;
         }
@@ -323,7 +323,7 @@ impl Streams {
         // Most ticks of a busy node are late. With `Delay` that would add up, and riders would miss
         // positions.
         every.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        for second in 0.. {
+        for second in 0..u64::MAX {
             every.tick().await;
             self.send_positions(second, &mut estimates).await;
         }

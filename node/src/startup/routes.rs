@@ -23,7 +23,6 @@ use emergency::endpoints::SosApp;
 use futures_util::stream;
 use http_server::web_origin::WebOrigin;
 use http_server::{compression, cors, guard, no_such_method, no_such_path};
-use std::convert::Infallible;
 use std::future::ready;
 use std::sync::{Arc, LazyLock};
 use utoipa::OpenApi;
@@ -106,7 +105,7 @@ fn documentation(is_sandboxed: bool) -> Router<App> {
             let start =
                 "SwaggerUIBundle({ dom_id: '#swagger-ui', supportedSubmitMethods: [], spec: ";
             let parts = [Bytes::from(start), Bytes::clone(&text), Bytes::from(" });")];
-            let body = Body::from_stream(stream::iter(parts.map(Ok::<_, Infallible>)));
+            let body = Body::from_stream(stream::iter(parts.map(Ok::<_, !>)));
             ready(([(CONTENT_TYPE, "text/javascript; charset=utf-8")], body))
         };
         browser = browser.route("/docs/swagger-initializer.js", get(script));

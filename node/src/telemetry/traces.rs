@@ -83,7 +83,7 @@ impl Traces {
         let client = match collector.url.scheme() {
             "https" => client.build()?,
             // Such a collector is in the own network.
-            _ => client.no_proxy().build()?,
+            _ => client.no_proxy().tls_certs_only([]).build()?,
         };
         let resource = Resource {
             attributes: vec![

@@ -35,7 +35,8 @@ async fn node_with_block(flags: &str) -> (TestNode, Arc<ClockAhead>) {
         ["block.osm", "block.roads"].map(|it| folder.path().join(it).display().to_string());
     std::fs::write(&osm, BLOCK).unwrap();
     let build = Roads::parse_from(["roads", "build", &osm, "-o", &file, "--json"]);
-    roads::cli::run(build.command, &SystemClock::new(), |_, _| Vec::new());
+    let status = roads::cli::run(build.command, &SystemClock::new(), |_, _| Vec::new());
+    assert_eq!(status, std::process::ExitCode::SUCCESS);
     solo_with_clock(&format!("--roads {file} {flags}")).await
 }
 

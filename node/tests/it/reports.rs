@@ -106,7 +106,7 @@ async fn pages_and_totals_have_each_of_10_000_rows_once_across_a_change_of_the_c
     let zone = TimeZone::get(ZONE).unwrap();
     let clock = Arc::new(ClockAhead::default());
     let stamp = |ms: u64| Timestamp::from_millisecond(ms.cast_signed()).unwrap();
-    let date = |ms: u64| stamp(ms).to_zoned(zone.clone()).date().to_string();
+    let date = |ms: u64| stamp(ms).to_zoned_datetime(zone.clone()).date().to_string();
     // The clocks go back at 01:00 UTC, so one hour of that day comes twice.
     let mut changes = zone.following(stamp(clock.wall().0 + HOURS * HOUR_MS));
     let change = changes.find(|change| !change.dst().is_dst()).unwrap().timestamp();

@@ -220,7 +220,7 @@ fn error_stats(name: &str, trips: &[Trip], estimate: Estimate, factor: f64) -> E
 
 fn format_evaluation(found: &Evaluation) -> String {
     let mut table = Table::new();
-    table.load_preset(presets::UTF8_BORDERS_ONLY);
+    table.load_style(presets::UTF8_BORDERS_ONLY);
     table.set_header([
         "estimate",
         "trips",

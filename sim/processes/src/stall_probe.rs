@@ -7,7 +7,6 @@ use futures_util::future::try_join_all;
 use sim_harness::clients::client::Client;
 use sim_harness::history::History;
 use sim_harness::history::dispatch::{DispatchObservation, SLOW_MS, STALL_MS};
-use std::convert::Infallible;
 use std::io::Write as _;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -21,7 +20,7 @@ const IDLE_MIN_PCT: f64 = 25.0;
 const PROBE_INTERVAL_MS: u64 = 100;
 
 /// Watches the nodes and the machine until it is dropped.
-pub(crate) async fn watch(client: &Client, history: &History) -> Infallible {
+pub(crate) async fn watch(client: &Client, history: &History) -> ! {
     tokio::select! {
         never = watch_nodes(client, history) => never,
         never = watch_machine(history) => never,
@@ -30,7 +29,7 @@ pub(crate) async fn watch(client: &Client, history: &History) -> Infallible {
 
 /// The machine is overloaded if its cores are busy, or if a sleep and a sync take too long. The
 /// latter also shows a container that is throttled on an idle host.
-async fn watch_machine(history: &History) -> Infallible {
+async fn watch_machine(history: &History) -> ! {
     loop {
         let (since_ms, before) = (history.now_ms(), CpuTicks::read());
         sleep(Duration::from_millis(LOAD_INTERVAL_MS)).await;
@@ -46,7 +45,7 @@ async fn watch_machine(history: &History) -> Infallible {
 }
 
 /// Asks all nodes whether they are ready.
-async fn watch_nodes(client: &Client, history: &History) -> Infallible {
+async fn watch_nodes(client: &Client, history: &History) -> ! {
     // When the last round ended in which all nodes were ready.
     let mut since_ms = history.now_ms();
     loop {

@@ -121,7 +121,7 @@ fn report(RecoverArgs { city, hours, .. }: &RecoverArgs, backup: &str, rides: &[
 fn row(Ride { booking, phone, status }: &Ride) -> [String; 5] {
     let at =
         booking.pickup_at().and_then(|at| Timestamp::from_millisecond(at.0.cast_signed()).ok());
-    let at = at.map(|at| at.to_zoned(TimeZone::system()).strftime("%F %R %Z").to_string());
+    let at = at.map(|at| at.to_zoned_datetime(TimeZone::system()).strftime("%F %R %Z").to_string());
     let Place { address, point, .. } = &booking.pickup;
     let result = match status {
         Status::Recovered => "recovered",

@@ -14,7 +14,6 @@ use proto::units::Clock as _;
 use proto::{Code, DriverId, MonoMs, OfferId, Point, RegionId, TripId};
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::path::PathBuf;
 
 /// The interval between positions, in milliseconds.
@@ -235,7 +234,7 @@ async fn get_or_register(
 }
 
 impl Car<'_> {
-    async fn drive(&mut self, args: &DriveArgs) -> Result<Infallible, CommandError> {
+    async fn drive(&mut self, args: &DriveArgs) -> Result<!, CommandError> {
         let name = &args.name;
         let context = self.printer.context;
         let online = context.request(context.client.go_online(self.driver)).await;

@@ -22,7 +22,7 @@ impl Client {
     pub fn new(address: SocketAddr) -> Self {
         // It keeps no connections, because each test has its own runtime.
         static HTTP: LazyLock<reqwest::Client> = LazyLock::new(|| {
-            let plain = reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false);
+            let plain = reqwest::Client::builder().no_proxy().tls_certs_only([]);
             plain.pool_max_idle_per_host(0).build().unwrap()
         });
         Self::over(&HTTP, address)

@@ -29,7 +29,7 @@ impl Keys {
     /// Returns a token with claims such as `role` and `sub`. Without `exp`, it lasts for an hour.
     pub fn sign(&self, claims: Value) -> String {
         let claims = merged(json!({ "aud": "hansom", "exp": now_ms() / 1_000 + 3_600 }), claims);
-        let key = EncodingKey::from_secret(&Vec::from_iter(0..32));
+        let key = EncodingKey::from_secret(&Vec::from_iter(0..32)).unwrap();
         jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap()
     }
 }

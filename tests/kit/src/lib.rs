@@ -4,7 +4,6 @@
 //!
 //! A function panics if it does not get what it expects. Each response is compared with the API's
 //! OpenAPI document.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod client;
 pub mod document;

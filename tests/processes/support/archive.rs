@@ -152,7 +152,6 @@ impl Database {
 }
 
 impl Drop for Database {
-    #[expect(clippy::print_stderr, reason = "the state of a failed test")]
     fn drop(&mut self) {
         const LOG_LINES: usize = 30;
         if !std::thread::panicking() {

@@ -547,7 +547,6 @@ impl Cluster {
         }
     }
 
-    #[expect(clippy::print_stderr, reason = "the logs of a failed test")]
     fn show_logs(&self) {
         const LINES: usize = 30;
         for (id, node) in &self.nodes {

@@ -104,7 +104,7 @@ impl Replicated {
         let moves = Arc::new(tokio::sync::Semaphore::new(CONCURRENT_MOVES_MAX));
         let leaving = Arc::default();
         let mut last_beat_at = self.0.clock.mono();
-        for beat in 0u64.. {
+        for beat in 0..u64::MAX {
             ticks.tick().await;
             let all = self.local_replicas();
             self.set_pace(&all, &mut memory);

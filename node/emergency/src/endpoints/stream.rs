@@ -10,7 +10,6 @@ use http_server::access;
 use http_server::openapi::Operations;
 use http_server::response::Reply;
 use http_server::sse::{HEARTBEAT_INTERVAL, RECONNECT_DELAY, json};
-use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -69,7 +68,7 @@ pub(crate) async fn follow(State(app): State<SosApp>, agent: Agent) -> Reply {
         };
         let _ = timeout(STREAM_LIFETIME, valid).await;
     };
-    let events = stream::iter(first).chain(later).map(Ok::<_, Infallible>);
+    let events = stream::iter(first).chain(later).map(Ok::<_, !>);
     let events = events.take_until(Box::pin(over));
     Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(HEARTBEAT_INTERVAL)).into_response())
 }

@@ -140,7 +140,7 @@ fn read_key(value: &Value, origin: KeyOrigin) -> Result<Key, String> {
     let key = DecodingKey::from_jwk(&jwk).map_err(|error| error.to_string())?;
     let secret = value["k"].as_str().filter(|_| algorithm == Algorithm::HS256);
     let secret = secret.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
-    let signing_key = secret.map(|secret| EncodingKey::from_secret(&secret));
+    let signing_key = secret.and_then(|secret| EncodingKey::from_secret(&secret).ok());
     Ok(Key { kid, origin, algorithm, key, signing_key, fingerprint })
 }
 
@@ -188,12 +188,6 @@ fn algorithm(jwk: &Jwk) -> Result<Algorithm, &'static str> {
         {
             Ok(Algorithm::ES256)
         }
-        (
-            AlgorithmParameters::OctetKey(_)
-            | AlgorithmParameters::OctetKeyPair(_)
-            | AlgorithmParameters::RSA(_)
-            | AlgorithmParameters::EllipticCurve(_),
-            _,
-        ) => Err("only HS256, EdDSA, RS256 and ES256 keys are supported"),
+        _ => Err("only HS256, EdDSA, RS256 and ES256 keys are supported"),
     }
 }

@@ -24,7 +24,7 @@ fn claims(role: Role, sub: Option<String>) -> Claims {
 
 fn token(kid: Option<&str>, secret: &[u8], claims: &Claims) -> String {
     let header = Header { kid: kid.map(ToOwned::to_owned), ..Header::new(Algorithm::HS256) };
-    jsonwebtoken::encode(&header, claims, &EncodingKey::from_secret(secret)).unwrap()
+    jsonwebtoken::encode(&header, claims, &EncodingKey::from_secret(secret).unwrap()).unwrap()
 }
 
 fn open(path: &Path, clock: Arc<ManualClock>) -> Result<Verifier, KeySetError> {
@@ -93,7 +93,8 @@ fn forged_foreign_and_old_tokens_are_refused() {
     assert!(forged(&format!("{none}.{body}.")));
     let longer = Header { kid: Some("new".into()), ..Header::new(Algorithm::HS512) };
     let longer =
-        jsonwebtoken::encode(&longer, &good, &EncodingKey::from_secret(NEW_SECRET)).unwrap();
+        jsonwebtoken::encode(&longer, &good, &EncodingKey::from_secret(NEW_SECRET).unwrap())
+            .unwrap();
     assert!(forged(&longer));
 
     assert_eq!(
@@ -120,7 +121,7 @@ fn forged_foreign_and_old_tokens_are_refused() {
         let mut claims = serde_json::to_value(&good).unwrap();
         claims[field] = text.into();
         let header = Header { kid: Some("new".into()), ..Header::new(Algorithm::HS256) };
-        let key = EncodingKey::from_secret(NEW_SECRET);
+        let key = EncodingKey::from_secret(NEW_SECRET).unwrap();
         let token = jsonwebtoken::encode(&header, &claims, &key).unwrap();
         assert!(
             matches!(identity_of(&verifier, &token), Err(TokenError::InvalidClaims(_))),
@@ -231,7 +232,7 @@ fn token_of(header: &str, payload: &str) -> String {
     let text = format!("{}.{}", base64url(header.as_bytes()), base64url(payload.as_bytes()));
     let signature = jsonwebtoken::crypto::sign(
         text.as_bytes(),
-        &EncodingKey::from_secret(NEW_SECRET),
+        &EncodingKey::from_secret(NEW_SECRET).unwrap(),
         Algorithm::HS256,
     );
     format!("{text}.{}", signature.unwrap())

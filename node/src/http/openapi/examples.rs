@@ -2,7 +2,7 @@
 //! operation and each webhook, by `operationId`. They were taken from real nodes, and are edited by
 //! hand. `node/tests/it/openapi.rs` checks that none is missing, and that each fits its schema.
 
-use super::formats::operations;
+use super::formats::{operations, unless_ref};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -42,20 +42,22 @@ pub(crate) fn add(document: &mut OpenApi) {
 }
 
 fn add_exchange(operation: &mut Operation, exchange: &RequestExample) {
-    for parameter in operation.parameters.iter_mut().flatten() {
+    for parameter in operation.parameters.iter_mut().flatten().filter_map(unless_ref) {
         if let Some(value) = exchange.parameters.get(&parameter.name) {
             let builder = ParameterBuilder::from(parameter.clone());
             *parameter = builder.example(Some(value.clone())).build();
         }
     }
-    for content in operation.request_body.iter_mut().flat_map(|body| body.content.values_mut()) {
-        content.example.clone_from(&exchange.request);
+    if let Some(RefOr::T(body)) = &mut operation.request_body {
+        for content in body.content.values_mut().filter_map(unless_ref) {
+            content.example.clone_from(&exchange.request);
+        }
     }
     for (status, response) in &mut operation.responses.responses {
         if status.starts_with('2')
             && let RefOr::T(response) = response
         {
-            for content in response.content.values_mut() {
+            for content in response.content.values_mut().filter_map(unless_ref) {
                 content.example.clone_from(&exchange.response);
             }
         }

@@ -21,11 +21,11 @@ pub(crate) fn complete(document: &mut OpenApi) {
     let ids = take_ids(document);
     let optional = optional_bodies(document);
     for operation in document.paths.paths.values_mut().flat_map(operations) {
-        for parameter in operation.parameters.iter_mut().flatten() {
+        for parameter in operation.parameters.iter_mut().flatten().filter_map(unless_ref) {
             parameter.schema.iter_mut().for_each(|schema| complete_schema(schema, &ids));
         }
-        if let Some(body) = &mut operation.request_body
-            && body.content.values().any(|content| {
+        if let Some(RefOr::T(body)) = &mut operation.request_body
+            && body.content.values_mut().filter_map(unless_ref).any(|content| {
                 matches!(&content.schema, Some(RefOr::Ref(to)) if optional.contains(&to.ref_location))
             })
         {
@@ -48,6 +48,14 @@ pub(crate) fn complete(document: &mut OpenApi) {
 pub(super) fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
     let all = [&mut item.get, &mut item.put, &mut item.post, &mut item.delete, &mut item.patch];
     all.into_iter().flatten()
+}
+
+/// Returns a part of the document, unless it is only a `$ref` to another place.
+pub(super) const fn unless_ref<T>(part: &mut RefOr<T>) -> Option<&mut T> {
+    match part {
+        RefOr::T(part) => Some(part),
+        RefOr::Ref(_) => None,
+    }
 }
 
 fn reference(name: &str) -> String {
@@ -90,7 +98,7 @@ fn id(schema: &RefOr<Schema>, ids: &IdSchemas) -> Option<Object> {
             Some(id)
         }
         RefOr::T(Schema::OneOf(one)) => {
-            let [RefOr::T(_null), id_or_other] = &one.items[..] else { return None };
+            let [id_or_other, RefOr::T(_null)] = &one.items[..] else { return None };
             let mut id = id(id_or_other, ids)?;
             id.schema_type = SchemaType::from_iter([Type::String, Type::Null]);
             Some(id)

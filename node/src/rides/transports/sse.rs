@@ -37,7 +37,6 @@ use proto::record::events::event::{EventKind, OfferCloseReason};
 use proto::rpc::{GetBooking, Mark};
 use proto::{BookingId, RegionId, WallMs};
 use serde::Deserialize;
-use std::convert::Infallible;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use utoipa::IntoParams;
@@ -167,7 +166,7 @@ pub(crate) async fn follow(
         let events = Box::pin(follower.events_for(*update)).await?;
         Some((stream::iter(events), (news, follower)))
     });
-    let events = stream::iter([hello]).chain(events.flatten()).map(Ok::<_, Infallible>);
+    let events = stream::iter([hello]).chain(events.flatten()).map(Ok::<_, !>);
     let events =
         events.take_until(Box::pin(wait_for_expiry(Arc::clone(&app.http), call.principal())));
     Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(HEARTBEAT_INTERVAL)).into_response())

@@ -22,5 +22,6 @@ pub fn token(role: Role, subject: &str) -> String {
         nbf: None,
     };
     let header = Header { kid: Some("one".to_owned()), ..Header::new(Algorithm::HS256) };
-    jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(SECRET)).expect("a valid key")
+    let key = EncodingKey::from_secret(SECRET).expect("the secret is not empty");
+    jsonwebtoken::encode(&header, &claims, &key).expect("a valid key")
 }

@@ -10,7 +10,6 @@ use crate::history::dispatch::DispatchObservation;
 use crate::random::SeededRng;
 use crate::rounding::saturating_round;
 use proto::RiderId;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -56,14 +55,14 @@ pub(crate) async fn arrive(
     rate: &Rate,
     seed: u64,
     riders: &mut JoinSet<()>,
-) -> Infallible {
+) -> ! {
     let (home, mut at_home) = mpsc::channel(people.len().max(1));
     for rider in people {
         let _there_is_room = home.try_send(*rider);
     }
     let mut due_ms = 0.0;
     let began = context.client.mono();
-    for number in 0usize.. {
+    for number in 0..usize::MAX {
         while rate.get() <= 0.0 {
             tokio::time::sleep(IDLE_POLL_INTERVAL).await;
             due_ms = context.client.mono().since(began) as f64;

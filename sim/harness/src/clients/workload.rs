@@ -26,7 +26,6 @@ use api::{NewDriver, NewRider};
 use futures_util::stream::{self, StreamExt};
 use proto::units::{Clock, Point};
 use proto::{DriverId, RiderId};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -506,9 +505,9 @@ pub(crate) async fn control_rate(
     context: &ClientContext,
     operations: Option<f64>,
     clock: &dyn Clock,
-) -> Infallible {
+) -> ! {
     let (PollInterval::Paced(pause), Some(target)) = (&context.poll_interval, operations) else {
-        return std::future::pending().await;
+        std::future::pending().await
     };
     let mut exact_ms = pause.load(Ordering::Relaxed) as f64;
     let mut requested = context.counters.requested.get();

@@ -4,7 +4,6 @@ use super::emulator::Emulator;
 use super::faults::Faults;
 use super::server::{ProviderServer, ServerError};
 use proto::units::Clock;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -86,7 +85,7 @@ pub enum EmulateError {
 }
 
 /// Runs the emulator until the process ends.
-pub async fn emulate(args: EmulateArgs, clock: Arc<dyn Clock>) -> Result<Infallible, EmulateError> {
+pub async fn emulate(args: EmulateArgs, clock: Arc<dyn Clock>) -> Result<!, EmulateError> {
     let EmulateArgs { listen, node, response_ms, faults, seed } = args;
     let mut emulator = Emulator::new(seed, clock.wall());
     emulator.set_response_ms(response_ms);

@@ -6,7 +6,6 @@ use crate::history::History;
 use crate::sos::records::NodeReachability;
 use futures_util::future::select_all;
 use parking_lot::Mutex;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -37,7 +36,7 @@ impl ReachabilityProber {
     }
 
     /// Checks all nodes until it is dropped.
-    pub(super) async fn watch(&self) -> Infallible {
+    pub(super) async fn watch(&self) -> ! {
         select_all(
             (0..self.addresses.node_count()).map(|node_index| Box::pin(self.watch_one(node_index))),
         )
@@ -45,7 +44,7 @@ impl ReachabilityProber {
         .0
     }
 
-    async fn watch_one(&self, node_index: usize) -> Infallible {
+    async fn watch_one(&self, node_index: usize) -> ! {
         // When the last successful check began.
         let mut since_ms = None;
         loop {

@@ -12,7 +12,6 @@ use futures_util::future::select_all;
 use parking_lot::Mutex;
 use proto::IncidentId;
 use proto::units::Clock;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -82,7 +81,7 @@ impl Support {
     }
 
     /// Works until it is dropped.
-    pub(super) async fn work(&self) -> Infallible {
+    pub(super) async fn work(&self) -> ! {
         let looks = (0..self.node_indexes.len())
             .map(|node_index| Box::pin(self.poll_incidents(node_index)));
         tokio::select! {
@@ -93,7 +92,7 @@ impl Support {
     }
 
     /// Reads the list of a node again and again.
-    async fn poll_incidents(&self, node_index: usize) -> Infallible {
+    async fn poll_incidents(&self, node_index: usize) -> ! {
         loop {
             sleep(POLL_INTERVAL).await;
             let mut cursor: Option<String> = None;
@@ -111,7 +110,7 @@ impl Support {
     }
 
     /// Follows the changes of all incidents.
-    async fn follow(&self) -> Infallible {
+    async fn follow(&self) -> ! {
         let mut changes = self.api.watch_incidents();
         loop {
             match changes.next().await {
@@ -127,7 +126,7 @@ impl Support {
     }
 
     /// Sends the requests of the agent.
-    async fn act(&self) -> Infallible {
+    async fn act(&self) -> ! {
         let mut rng = SeededRng::of(self.seed, "support");
         let mut requests: JoinSet<(IncidentId, Act, Outcome)> = JoinSet::new();
         loop {

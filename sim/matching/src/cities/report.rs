@@ -48,7 +48,7 @@ impl Report {
 
     fn write_section(&self, policy: usize, out: &mut String) {
         let mut grid = comfy_table::Table::new();
-        grid.load_preset(ASCII_MARKDOWN).set_header([
+        grid.load_style(ASCII_MARKDOWN).set_header([
             "city",
             "cars",
             "riders",
@@ -87,7 +87,7 @@ impl Report {
 
     fn write_summary(&self, out: &mut String) {
         let mut grid = comfy_table::Table::new();
-        grid.load_preset(ASCII_MARKDOWN).set_header([
+        grid.load_style(ASCII_MARKDOWN).set_header([
             "policy",
             "as good as batch in",
             "surely worse in",

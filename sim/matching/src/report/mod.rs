@@ -61,7 +61,7 @@ impl Report {
         // Writing to a string cannot fail.
         let _infallible = writeln!(out, "\n## {} cars, {}\n", table.cars, table.world);
         let mut grid = comfy_table::Table::new();
-        grid.load_preset(ASCII_MARKDOWN).set_header([
+        grid.load_style(ASCII_MARKDOWN).set_header([
             "policy",
             "served %",
             "vs batch, points",
@@ -172,7 +172,7 @@ fn write_comparison(table: &Table, ours: &Row, out: &mut String) {
 /// Writes what sharing gains, and what it costs the riders.
 fn write_sharing(table: &Table, out: &mut String) {
     let mut grid = comfy_table::Table::new();
-    grid.load_preset(ASCII_MARKDOWN).set_header([
+    grid.load_style(ASCII_MARKDOWN).set_header([
         "policy",
         "served %",
         "private rides served %",
@@ -207,7 +207,7 @@ fn write_sharing(table: &Table, out: &mut String) {
 /// Writes what advice gains, and what it costs the drivers.
 fn write_advice(table: &Table, out: &mut String) {
     let mut grid = comfy_table::Table::new();
-    grid.load_preset(ASCII_MARKDOWN).set_header([
+    grid.load_style(ASCII_MARKDOWN).set_header([
         "policy",
         "served %",
         "wait mean s",

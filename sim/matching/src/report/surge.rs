@@ -11,7 +11,7 @@ pub(super) fn write_section(rows: &[Row], out: &mut String) {
     let rows: Vec<&Row> = rows.iter().filter(|row| row.mean.surge.is_some()).collect();
     let Some(first) = rows.first().copied() else { return };
     let mut grid = comfy_table::Table::new();
-    grid.load_preset(ASCII_MARKDOWN).set_header([
+    grid.load_style(ASCII_MARKDOWN).set_header([
         "policy",
         "riders who left %",
         "bookings served %",

@@ -9,7 +9,6 @@ use sim_harness::clients::client::Client;
 use sim_harness::clients::readback::read_back;
 use sim_harness::history::Observation;
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -58,7 +57,7 @@ impl<'a> Backups<'a> {
     }
 
     /// Takes backups for as long as it is polled.
-    pub(super) async fn take(&self) -> Infallible {
+    pub(super) async fn take(&self) -> ! {
         loop {
             tokio::time::sleep(BACKUP_INTERVAL).await;
             let _nodes_are_down = self.create().await;

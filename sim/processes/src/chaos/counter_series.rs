@@ -5,7 +5,6 @@ use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
 use serde::Serialize;
 use sim_harness::clients::counters::ClientCounters;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,7 +62,7 @@ impl CounterSeries {
     }
 
     /// Reads the counters without end.
-    pub(super) async fn watch(&self) -> Infallible {
+    pub(super) async fn watch(&self) -> ! {
         let mut before = totals(&self.counters);
         loop {
             tokio::time::sleep(SAMPLE_INTERVAL).await;

@@ -24,7 +24,6 @@ use sim_harness::checker::liveness::availability::FaultPeriod;
 use sim_harness::clients::client::Client;
 use sim_harness::clients::counters::ClientCounters;
 use sim_harness::random::SeededRng;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -398,7 +397,7 @@ impl FaultRunner<'_> {
     }
 
     /// Records and restarts nodes that ended by themselves.
-    async fn restart_exited_nodes(&self) -> Result<Infallible, Failure> {
+    async fn restart_exited_nodes(&self) -> Result<!, Failure> {
         loop {
             tokio::time::sleep(EXIT_POLL_INTERVAL).await;
             let ended = self.injector.cluster().reap();

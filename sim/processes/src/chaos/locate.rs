@@ -14,7 +14,6 @@ use sim_harness::clients::client::{Client, build_client};
 use sim_harness::clients::context::WorkloadError;
 use sim_harness::clients::register::{sedan, send_expecting_success};
 use sim_harness::random::SeededRng;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -103,12 +102,12 @@ impl LocationProber {
     }
 
     /// Checks all node indexes without end.
-    pub(super) async fn watch(&self) -> Infallible {
+    pub(super) async fn watch(&self) -> ! {
         let all = (0..self.node_indexes.len()).map(|node_index| self.watch_one(node_index));
         futures_util::future::select_all(all.map(Box::pin)).await.0
     }
 
-    async fn watch_one(&self, node_index: usize) -> Infallible {
+    async fn watch_one(&self, node_index: usize) -> ! {
         let (api, driver, at) = &self.node_indexes[node_index];
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;

@@ -54,7 +54,6 @@ use sim_harness::rounding::saturating_round;
 use sim_harness::sos::Emergencies;
 use sim_harness::sos::centre::CentreFaults;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -453,7 +452,7 @@ impl Settings {
 }
 
 /// Kills the NATS server now and then, until it is dropped.
-async fn stop_broker(events: Option<&mut (NatsServer, EventConsumer)>, seed: u64) -> Infallible {
+async fn stop_broker(events: Option<&mut (NatsServer, EventConsumer)>, seed: u64) -> ! {
     match events {
         Some((server, _)) => server.crash_repeatedly(seed).await,
         None => std::future::pending().await,

@@ -5,7 +5,6 @@ use super::fault_runner::RunState;
 use crate::report::progress::{Printer, print_status};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use sim_harness::clients::counters::ClientCounters;
-use std::convert::Infallible;
 use std::time::Duration;
 
 /// How often the progress is updated, and how many updates there are for each line without a
@@ -35,7 +34,7 @@ impl ProgressView {
     }
 
     /// Updates the display until it is dropped.
-    pub(super) async fn show(&self, board: &RunState, counters: &ClientCounters) -> Infallible {
+    pub(super) async fn show(&self, board: &RunState, counters: &ClientCounters) -> ! {
         let mut round = 0u32;
         let mut before = counters.settled.get();
         loop {

@@ -69,7 +69,6 @@ use sim_harness::policy::ScaledPolicy;
 use sim_harness::random::SeededRng;
 use sim_harness::sos::centre::CentreServer;
 use stay::Town;
-use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -553,7 +552,7 @@ pub(crate) fn sink_flags(run_dir: &Path) -> [String; 2] {
 }
 
 /// Prints the first event of each topic, until it is dropped.
-async fn show_events(consumer: Option<&EventConsumer>, printer: &Printer) -> Infallible {
+async fn show_events(consumer: Option<&EventConsumer>, printer: &Printer) -> ! {
     match consumer {
         Some(consumer) => consumer.show(printer).await,
         None => std::future::pending().await,

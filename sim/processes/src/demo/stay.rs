@@ -25,7 +25,6 @@ use sim_harness::history::History;
 use sim_harness::payments::{Faults, ProviderServer};
 use sim_harness::random::SeededRng;
 use sim_harness::sos::centre::CentreServer;
-use std::convert::Infallible;
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::time::Duration;
@@ -109,7 +108,7 @@ impl Town {
                     "the simulated city failed; the nodes keep running: {error}"
                 ));
             }
-            std::future::pending::<Infallible>().await
+            std::future::pending::<!>().await
         };
         tokio::select! {
             stopped = shutdown_signal() => {

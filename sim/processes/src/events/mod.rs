@@ -21,7 +21,6 @@ use sim_harness::checker::events::check_events;
 use sim_harness::history::AtEnd;
 use sim_harness::history::events::{ConsumedEvent, Received};
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +91,7 @@ impl EventConsumer {
     }
 
     /// Prints the first message of each topic as it arrives, until it is dropped.
-    pub(crate) async fn show(&self, printer: &Printer) -> Infallible {
+    pub(crate) async fn show(&self, printer: &Printer) -> ! {
         let mut shown = BTreeSet::new();
         let mut next = 0;
         loop {

@@ -2,7 +2,6 @@
 //! acknowledges it. It need not sync them, because the page cache outlives the process.
 
 use sim_harness::random::SeededRng;
-use std::convert::Infallible;
 use std::io::{
     self,
     ErrorKind::{NotFound, PermissionDenied},
@@ -68,7 +67,7 @@ impl NatsServer {
     }
 
     /// Kills and restarts the server at random times, until it is dropped.
-    pub(crate) async fn crash_repeatedly(&mut self, seed: u64) -> Infallible {
+    pub(crate) async fn crash_repeatedly(&mut self, seed: u64) -> ! {
         let mut rng = SeededRng::of(seed, "nats-server");
         loop {
             sleep(Duration::from_millis(5_000 + rng.below(15_000) as u64)).await;

@@ -5,7 +5,6 @@ use api::Addresses;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use sim_harness::clients::client::Client;
 use sim_harness::clients::counters::{ClientCounters, Counter};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -51,7 +50,7 @@ impl Progress {
     }
 
     /// Updates the display until it is dropped.
-    pub(crate) async fn show(&mut self) -> Infallible {
+    pub(crate) async fn show(&mut self) -> ! {
         let mut ticks = tokio::time::interval(REFRESH_INTERVAL);
         let mut round = 0u32;
         loop {

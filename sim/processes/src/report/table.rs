@@ -20,7 +20,7 @@ impl Report {
     pub fn table(&self) -> String {
         let mut table = Table::new();
         table
-            .load_preset(presets::UTF8_BORDERS_ONLY)
+            .load_style(presets::UTF8_BORDERS_ONLY)
             .set_content_arrangement(ContentArrangement::Dynamic)
             .set_width(WIDTH);
         for [name, value] in self.rows() {

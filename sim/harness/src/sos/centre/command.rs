@@ -4,7 +4,6 @@ use super::dispatch_centre::{CentreFaults, DispatchCentre};
 use super::server::{CentreServer, ListenError};
 use api::IncidentDetails;
 use proto::units::Clock;
-use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -43,10 +42,7 @@ Example: a node, and an emergency
 ";
 
 /// Runs the centre until the process ends.
-pub async fn run_centre(
-    args: CentreArgs,
-    clock: Arc<dyn Clock>,
-) -> Result<Infallible, ListenError> {
+pub async fn run_centre(args: CentreArgs, clock: Arc<dyn Clock>) -> Result<!, ListenError> {
     let CentreArgs { listen, response_ms, faults, seed } = args;
     let mut centre = DispatchCentre::new(seed);
     centre.set_response_ms(response_ms);

@@ -11,7 +11,6 @@ use sim_harness::clients::counters::{ClientCounters, Samples};
 use sim_harness::history::History;
 use sim_harness::node_metrics::Counters;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 /// Interval of the readings.
@@ -149,7 +148,7 @@ impl Sampler<'_> {
     }
 
     /// Reads the figures until it is dropped.
-    pub(super) async fn run(&self) -> Infallible {
+    pub(super) async fn run(&self) -> ! {
         let mut before = self.read_totals().await;
         loop {
             tokio::time::sleep(SAMPLE_INTERVAL).await;

@@ -168,7 +168,7 @@ impl ChaosReport {
             std::iter::once(kind.to_string()).chain(fault_cells(of)).collect::<Vec<_>>()
         });
         let mut kinds = Table::new();
-        kinds.load_preset(presets::UTF8_FULL_CONDENSED);
+        kinds.load_style(presets::UTF8_FULL_CONDENSED);
         kinds.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH);
         kinds.set_header(std::iter::once("fault").chain(FAULT_COLUMNS));
         kinds.add_rows(lines);
@@ -191,7 +191,7 @@ impl ChaosReport {
 
 fn plain(rows: Vec<[String; 2]>) -> String {
     let mut table = Table::new();
-    table.load_preset(presets::UTF8_BORDERS_ONLY);
+    table.load_style(presets::UTF8_BORDERS_ONLY);
     table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH);
     table.add_rows(rows);
     format!("{table}\n")

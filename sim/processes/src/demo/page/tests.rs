@@ -11,7 +11,6 @@ use forwarding::clock::SystemClock;
 use futures_util::stream;
 use http_server::check_local;
 use serde_json::{Value, json};
-use std::convert::Infallible;
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
@@ -104,7 +103,7 @@ async fn a_response_arrives_piece_by_piece() {
     let live = move || {
         let pieces = stream::unfold(Arc::clone(&to_send), |to_send| async move {
             let piece = to_send.lock().await.recv().await?;
-            Some((Ok::<_, Infallible>(piece), to_send))
+            Some((Ok::<_, !>(piece), to_send))
         });
         std::future::ready(Body::from_stream(pieces))
     };

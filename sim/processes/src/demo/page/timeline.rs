@@ -14,7 +14,6 @@ use proto::units::Clock;
 use serde::Serialize;
 use sim_harness::clients::counters::ClientCounters;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -229,11 +228,7 @@ impl Timeline {
 
     /// Records the progress of the riders until it is dropped. `of` is the number of planned
     /// bookings, if they are planned.
-    pub(in crate::demo) async fn follow(
-        &self,
-        counters: &ClientCounters,
-        of: Option<u64>,
-    ) -> Infallible {
+    pub(in crate::demo) async fn follow(&self, counters: &ClientCounters, of: Option<u64>) -> ! {
         let mut ticks = tokio::time::interval(PROGRESS_INTERVAL);
         loop {
             ticks.tick().await;
@@ -351,7 +346,7 @@ impl Tab {
 
     /// Returns the next event. The stream never ends by itself, because browsers would open it
     /// again.
-    async fn next(mut self) -> Option<(Result<sse::Event, Infallible>, Self)> {
+    async fn next(mut self) -> Option<(Result<sse::Event, !>, Self)> {
         loop {
             if self.has_end {
                 // The connection polls for more only after it has taken the last event.
