@@ -91,3 +91,6 @@ pub use seal::{ClusterKey, KeyRing, Purpose, Seal};
 pub use split::{SplitError, SplitTable};
 pub use transport::Transport;
 pub use view::{Parts, View};
+
+// Only its features are needed; see the root manifest.
+use num_traits as _;
