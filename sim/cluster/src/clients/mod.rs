@@ -508,7 +508,12 @@ impl City {
     /// what is still pending when the time is over.
     async fn wait_for_convergence(&self) -> Option<Duration> {
         let mut phone = self.phone("inspector");
-        let until = self.deadline().max(libc_overrides::now() + converged::CLEANUP_GRACE);
+        let mut until = self.deadline().max(libc_overrides::now() + converged::CLEANUP_GRACE);
+        if self.plan.has(Feature::Unscaled) {
+            // A new leader gives an offer its full time again, which here exceeds the deadline.
+            let offer_ttl = Duration::from_millis(self.plan.policy().policy.offer_ttl_ms.into());
+            until = until.max(self.plan.heal + offer_ttl + converged::CLEANUP_GRACE);
+        }
         loop {
             let pending_work = self.pending_work(&mut phone).await;
             if pending_work.is_none() {

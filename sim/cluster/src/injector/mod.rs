@@ -75,6 +75,8 @@ pub struct FaultInjector {
     versions: VersionWatcher,
     progress: Progress,
     last_progress_check: Duration,
+    /// How many checks of the progress have found each partition without a healthy majority.
+    samples_without_majority: BTreeMap<GroupId, u64>,
     /// The drivers who have registered so far.
     drivers: Vec<DriverId>,
     periods: Vec<FaultPeriod>,
@@ -130,6 +132,7 @@ impl FaultInjector {
             versions: VersionWatcher::default(),
             progress: Progress::default(),
             last_progress_check: Duration::ZERO,
+            samples_without_majority: BTreeMap::new(),
             drivers: Vec::new(),
             periods: Vec::new(),
             restarts: 0,

@@ -81,11 +81,16 @@ impl FaultInjector {
         let healthy = self.healthy(targets);
         let mut leaders = BTreeMap::new();
         for group in records.slots.groups() {
+            let has_majority = self.could_have_leader(&healthy, replicas, group);
+            // A leader who has lost its majority may keep its term. But it stops its actors, and
+            // later resumes their work as a new leader would.
+            let outages = self.samples_without_majority.entry(group).or_default();
+            *outages += u64::from(!has_majority);
             if let Some((node, status)) = replicas.leader(group)
                 && healthy.contains(&node)
-                && self.could_have_leader(&healthy, replicas, group)
+                && has_majority
             {
-                leaders.insert(group, (node, status.term.0));
+                leaders.insert(group, (node, status.term.0 + *outages));
             }
         }
         let links = &self.links;

@@ -2,8 +2,8 @@
 //! itself, such as a driver who stays reserved until some actor happens to stop.
 //!
 //! Each piece of [`Work`] has a stopwatch. It runs only while the leaders that the work needs are
-//! healthy, reach each other and have a healthy majority. It starts again with a new leader, who
-//! resumes all work anyway.
+//! healthy, reach each other and have a healthy majority. It starts again with a new leader, or
+//! with one whose majority has returned, because both resume all work anyway.
 
 use super::Violation;
 use domain::payments::payment::awaits_cash;
