@@ -11,7 +11,10 @@ const HINTS: &[(Code, &str)] = &[
     (Code::PriceChanged, "hansom client quote shows the prices; book with --quote to agree"),
     (Code::NotServed, "hansom documents get city.N shows the borders of city N"),
     (Code::KeyReused, "repeat it without --key, or with the same arguments as the first time"),
-    (Code::Unauthenticated, "set --token or HANSOM_TOKEN; hansom token mint creates a token"),
+    (
+        Code::Unauthenticated,
+        "set --token or HANSOM_TOKEN; hansom token mint creates a token from this cluster's keys",
+    ),
     (Code::Forbidden, "use the token of the person or role that may do it"),
     (Code::ZoneNotFound, "hansom zones lists all zones"),
     (

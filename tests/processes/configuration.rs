@@ -54,6 +54,7 @@ async fn nonsense_is_refused_with_status_2_and_a_sentence_before_a_port_is_bound
         ("--single --set sinks=[{name=\"bus\"}]", "sinks[0]: missing field `kind`"),
         ("--single --set archive.address=db.example.com", "archive: address must begin"),
         ("--config /nowhere.toml", "cannot read /nowhere.toml"),
+        ("--config /nowhere.toml", "hansom init"),
         ("--single --in-flight-max 0", "--in-flight-max"),
         ("--single --log =,=", "--log"),
         ("--single --web-origins *", "--web-origins"),

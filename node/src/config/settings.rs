@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use toml::de::{DeTable, DeValue};
 
@@ -48,8 +49,14 @@ impl Settings {
     /// Reads a file, without those that it refers to.
     pub(super) fn read(file: &Path) -> Result<Self, ConfigError> {
         let name = file.display();
-        let text = std::fs::read_to_string(file)
-            .map_err(|error| ConfigError::new(format!("cannot read {name}: {error}")))?;
+        let text = std::fs::read_to_string(file).map_err(|error| {
+            let hint = if error.kind() == ErrorKind::NotFound {
+                "; check --config, or create the file with `hansom init`"
+            } else {
+                ""
+            };
+            ConfigError::new(format!("cannot read {name}: {error}{hint}"))
+        })?;
         let syntax = |error: toml::de::Error| {
             let line = line_at(&text, error.span().map_or(0, |span| span.start));
             ConfigError::new(format!("{name}, line {line}: this is not TOML: {}", error.message()))
