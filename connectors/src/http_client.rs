@@ -155,15 +155,20 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 }
 
 /// Returns a client for one service. It follows no redirects, so it reaches nothing else.
+///
+/// On a machine without certificate authorities, the client trusts no server, and its requests over
+/// HTTPS fail. By default reqwest could not even build it there, and the node would not start.
 pub fn builder(url: &Url, within: Duration) -> ClientBuilder {
     let client = Client::builder()
         .user_agent(concat!("hansom/", env!("CARGO_PKG_VERSION")))
         .timeout(within)
         .redirect(redirect::Policy::none());
     match url.scheme() {
+        "https" if rustls_native_certs::load_native_certs().certs.is_empty() => {
+            client.https_only(true).tls_certs_only([])
+        }
         "https" => client.https_only(true),
-        // A proxy is on another machine, and could change the responses. Plain HTTP needs no
-        // certificate authority, and reqwest would fail if the machine had none.
+        // A proxy is on another machine, and could change the responses.
         _ => client.no_proxy().tls_certs_only([]),
     }
 }
