@@ -317,6 +317,9 @@ async fn a_node_starts_with_the_files_of_init_and_nothing_replaces_them() {
     let http = free_address();
     let mut command = node(&format!("--http {http} --peer {} --config", free_address()));
     command.arg(home.join("hansom.toml")).stderr(Stdio::null());
+    // The files turn on Web Push, but a machine without certificate authorities must serve too.
+    let empty = tempfile::tempdir().unwrap();
+    command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", empty.path());
     let _node = sim_processes::nodes::process::KillOnDrop(command.spawn().unwrap());
     let mut mint = hansom();
     mint.args(["token", "mint", "--role", "operator", "--keys"]).arg(home.join("token-keys.json"));
