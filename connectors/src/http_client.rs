@@ -168,7 +168,8 @@ pub fn builder(url: &Url, within: Duration) -> ClientBuilder {
             client.https_only(true).tls_certs_only([])
         }
         "https" => client.https_only(true),
-        // A proxy is on another machine, and could change the responses.
+        // A proxy is on another machine, and could change the responses. Plain HTTP needs no
+        // certificate authority.
         _ => client.no_proxy().tls_certs_only([]),
     }
 }
