@@ -395,6 +395,7 @@ impl City {
         if self.plan.has(Feature::Office) {
             office::check_cities(&self, &at_end).await;
         }
+        regions::read_trips_left_behind(&self, &at_end).await;
         self.report_violations(regions::check_return(&self, &at_end).await);
         *self.at_end.borrow_mut() = at_end;
         if let Some(payments) = self.people.settle_payments(&self.drivers()).await {

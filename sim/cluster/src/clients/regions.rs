@@ -8,11 +8,12 @@ use crate::invariants::regions::has_trip_before_pickup;
 use crate::plan::fault::Outage;
 use crate::random::SeededRng;
 use crate::world::hosts::http;
-use proto::RegionId;
+use proto::{RegionId, TripId};
 use serde_json::{Value, json};
 use sim_harness::checker::lost_region::split_at_move;
-use sim_harness::history::{AtEnd, Observation, Operation};
+use sim_harness::history::{AtEnd, Observation, Operation, TripAtEnd};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -32,6 +33,8 @@ pub struct Regions {
     pub outage: Cell<Option<Outage>>,
     /// Its machines, once they have returned.
     pub returned: RefCell<Vec<usize>>,
+    /// Its records of the trips that the next region lacks. They are read at the end of the run.
+    pub trips_left_behind: RefCell<BTreeMap<TripId, TripAtEnd>>,
 }
 
 /// Returns the phone of an operator who knows these nodes.
@@ -107,6 +110,20 @@ pub async fn cancel_rides_for_later(city: &City) {
             let reason = json!({ "reason": "the caller has booked again" });
             let _has_ended = desk.post(&format!("{path}/cancel"), reason).await;
         }
+    }
+}
+
+/// Reads the trips that the next region lacks from the lost one, if that has returned.
+pub async fn read_trips_left_behind(city: &City, at_end: &AtEnd) {
+    let machines = city.regions.returned.borrow().clone();
+    if machines.is_empty() {
+        return;
+    }
+    let mut operator = operator(machines);
+    for (id, _) in at_end.trips.iter().filter(|(_, copy)| copy.is().is_none()) {
+        let Ok(trip) = operator.get(&format!("/v1/trips/{id}")).await else { continue };
+        let trip: api::Trip = serde_json::from_value(trip).expect("the response is a trip");
+        city.regions.trips_left_behind.borrow_mut().insert(*id, TripAtEnd::from(&trip));
     }
 }
 

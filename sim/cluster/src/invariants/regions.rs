@@ -8,15 +8,23 @@ use sim_harness::checker::lost_region::{LostRegion, split_at_move};
 use sim_harness::checker::payments::{self, PaymentInvariant};
 use sim_harness::checker::phones::PhoneInvariant;
 use sim_harness::checker::{self, Evidence, Violation};
-use sim_harness::history::{AtEnd, Observation, Operation, Read, Step};
+use sim_harness::history::{AtEnd, Observation, Operation, Read, Step, TripAtEnd};
 use sim_harness::payments::records::PaymentsAtEnd;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Compares a run in which clients moved to another region with the records there. Returns the
-/// violations, and the number of trips that went on there.
-pub fn check(observations: &[Observation], at_end: &AtEnd) -> (Vec<Violation>, usize) {
+/// violations, and the number of trips that went on there. `left_behind` has the lost region's own
+/// records of the trips that did not.
+pub fn check(
+    observations: &[Observation],
+    at_end: &AtEnd,
+    left_behind: &BTreeMap<TripId, TripAtEnd>,
+) -> (Vec<Violation>, usize) {
     let mut lost = LostRegion::of(observations, at_end);
-    let certain = must_go_on(observations);
+    let mut certain = must_go_on(observations);
+    // Until the lost region reads its fence, it can replace a driver who seems silent. That ends
+    // their trip, which must then stay ended. A fenced region replaces nobody.
+    certain.retain(|trip| !left_behind.get(trip).is_some_and(|it| it.rebooked || it.reassigned));
     let is_there = |trip: &TripId| at_end.trips.get(trip).and_then(Read::is).is_some();
     let all_are_lost = !lost.under_way.iter().any(is_there);
     lost.stored.retain(|trip| certain.contains(trip));
@@ -168,8 +176,45 @@ mod tests {
             Operation::Phone(PhoneObservation::Moved { region: 2 }),
         ];
         let seen = seen.map(|operation| Observation { at_ms: 0, operation });
-        let (found, _) = check(&seen, &AtEnd::default());
+        let (found, _) = check(&seen, &AtEnd::default(), &BTreeMap::new());
         assert_eq!(Vec::from_iter(found.iter().map(Violation::invariant)), ["not restored"]);
+    }
+
+    #[test]
+    fn a_trip_that_the_lost_region_cancelled_may_be_missing_only_if_its_driver_was_replaced() {
+        let (driver, rider) = (DriverId::from_raw(1), RiderId::from_raw(1));
+        let offer = OfferId::generate(Slot(1), WallMs(1), 1);
+        let (booking, trip) = (booking(1), trip(1));
+        let stored = PhoneObservation::Stored {
+            trip,
+            driver,
+            step: 1,
+            over: false,
+            bytes: 9,
+            readable: false,
+        };
+        let seen = [
+            Operation::BookingAcked { booking, rider, sent_ms: 0 },
+            Operation::Phone(stored),
+            Operation::AcceptAcked { offer, booking, trip, driver },
+            Operation::Phone(PhoneObservation::Moved { region: 2 }),
+        ];
+        let seen = seen.map(|operation| Observation { at_ms: 0, operation });
+        let is_excused = |rebooked, reassigned| {
+            let cancelled = TripAtEnd {
+                booking,
+                driver,
+                status: api::TripStatus::Cancelled,
+                path: Vec::new(),
+                reassigned,
+                rebooked,
+                is_next: false,
+                seats: 4,
+            };
+            check(&seen, &AtEnd::default(), &BTreeMap::from([(trip, cancelled)])).0.is_empty()
+        };
+        assert!(is_excused(true, false) && is_excused(false, true));
+        assert!(!is_excused(false, false));
     }
 
     #[test]

@@ -350,7 +350,8 @@ fn outcome(
     let mut checked = match job.workload {
         Workload::Rush => Vec::new(),
         Workload::Quiet | Workload::Chaotic if city.lines.traffic().have_moved => {
-            let (found, trips) = regions::check(&seen, &at_end);
+            let left_behind = city.regions.trips_left_behind.borrow();
+            let (found, trips) = regions::check(&seen, &at_end, &left_behind);
             restored = trips;
             found
         }
