@@ -22,7 +22,7 @@ use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, OnRepair, ReplySender};
 use crate::supply::replicas::Topology;
 use domain::matching::claim::{Claim, Claims};
-use domain::rides::driver::{has_open_work, outcome};
+use domain::rides::driver::{has_open_work, outcome, resumed_offer_ms};
 use domain::rides::itinerary::spare_capacity;
 use ledger::Partitions;
 use proto::code::{Code, Refusal};
@@ -316,9 +316,8 @@ impl DriverActor {
         for job in &driver.jobs {
             match job.state {
                 JobState::Offered if self.timed_offer != Some(job.offer.id) => {
-                    // An earlier actor's timer is lost, so the offer gets its full time again under
-                    // each new leader.
-                    self.start_offer_timer(ctx, &job.offer);
+                    let left_ms = resumed_offer_ms(&job.offer, self.env.clock.wall());
+                    self.start_offer_timer(ctx, job.offer.id, left_ms);
                     self.phone.push(ctx, Push::Offer(job.offer.clone()));
                 }
                 JobState::Accepted { trip: None, .. }
@@ -334,11 +333,10 @@ impl DriverActor {
         has_resumed
     }
 
-    fn start_offer_timer(&mut self, ctx: &Context<Self>, offer: &Offer) {
-        let (id, ttl_ms) = (offer.id, u64::from(offer.ttl_ms));
-        self.timed_offer = Some(id);
-        self.tracker.presence.set_timer(self.id, id, self.env.clock.mono().plus_ms(ttl_ms));
-        ctx.send_after(Duration::from_millis(ttl_ms), Message::OfferTimeout(id));
+    fn start_offer_timer(&mut self, ctx: &Context<Self>, offer: OfferId, left_ms: u64) {
+        self.timed_offer = Some(offer);
+        self.tracker.presence.set_timer(self.id, offer, self.env.clock.mono().plus_ms(left_ms));
+        ctx.send_after(Duration::from_millis(left_ms), Message::OfferTimeout(offer));
     }
 
     /// Caches the driver's record, unless the cache has a later version. For a new version, also

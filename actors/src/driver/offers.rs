@@ -30,7 +30,8 @@ impl DriverActor {
         let booking = offer.booking;
         let now = self.env.clock.wall();
         let is_unverified = |driver: &Driver| !driver::is_verified(driver, now);
-        if !self.has_offer(offer.id) && self.record.as_ref().is_some_and(is_unverified) {
+        let is_repeat = self.has_offer(offer.id);
+        if !is_repeat && self.record.as_ref().is_some_and(is_unverified) {
             // The driver's verification expired while they were on duty, so take them off duty. A
             // trip under way continues.
             let off_duty = Command::SetDuty { driver: self.id, online: false };
@@ -45,7 +46,13 @@ impl DriverActor {
             // The phone has this offer. The booking has repeated it after a lost response.
             Ok(_) if self.timed_offer == Some(offer.id) => Ok(HoldResponse::Held),
             Ok(driver) => {
-                self.start_offer_timer(ctx, &offer);
+                // Under a new leader, a repeat can arrive before this actor has resumed the offer.
+                let left_ms = if is_repeat {
+                    driver::resumed_offer_ms(&offer, self.env.clock.wall())
+                } else {
+                    offer.ttl_ms.into()
+                };
+                self.start_offer_timer(ctx, offer.id, left_ms);
                 let free_since = driver.idle_since.max(self.freed_at);
                 let matchable_since = self.tracker.matchable_since(&offer, free_since);
                 self.phone.offer(ctx, offer, matchable_since);

@@ -217,7 +217,7 @@ impl DriverTracker {
     /// Replaces the time limit of an open offer by the time left, for another node. That node can't
     /// calculate it, because its clock may differ.
     ///
-    /// Without a timer, the whole time is left, because a new leader starts the timer again.
+    /// Until the driver's actor has started the timer, the offer keeps its whole time limit.
     pub(crate) fn set_time_left(&self, offer: &mut Offer) {
         let now = self.env.clock.mono();
         if let Some(left_ms) = self.presence.left_ms(offer.driver, offer.id, now) {

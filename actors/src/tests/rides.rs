@@ -97,6 +97,47 @@ async fn the_actors_of_a_lost_partition_stop_and_cells_stay() {
     assert_eq!(running.collect::<Vec<_>>(), [ActorKind::Supply]);
 }
 
+/// Leaves the partition without a leader for a while, and then starts a new term.
+async fn fail_over(world: &World, outage_ms: u64) {
+    let before = world.fakes.leadership.send_replace(Default::default());
+    advance(outage_ms).await;
+    let after = before.iter().map(|(group, term)| (*group, ledger::Term(term.0 + 1)));
+    world.fakes.leadership.send_replace(after.collect());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unanswered_offer_keeps_its_deadline_under_new_leaders() {
+    let world = World::with_driver().await;
+    world.book().await;
+    for _ in 0..2 {
+        advance(2_500).await;
+        fail_over(&world, 1_500).await;
+    }
+    advance(5_500).await;
+    assert!(world.driver(dee()).offered().is_some(), "at second 14.5");
+    advance(1_000).await;
+    assert_eq!(world.driver(dee()).status(), DriverStatus::Free, "at second 15.5");
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_long_outage_an_offer_waits_only_for_an_answer_that_is_being_retried() {
+    for accepts in [true, false] {
+        let world = World::with_driver().await;
+        let booking = world.book().await;
+        fail_over(&world, 30_000).await;
+        // The longest backoff of the driver's page.
+        advance(4_200).await;
+        if accepts {
+            assert_eq!(world.accept(dee()).await.unwrap().booking, booking);
+        } else {
+            advance(1_000).await;
+            assert_eq!(world.driver(dee()).status(), DriverStatus::Free);
+            let booking: Booking = world.record(Key::Booking(booking));
+            assert_eq!(booking.offers[0].1, proto::record::OfferState::Expired);
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_overloaded_node_refuses_the_padding_of_a_drill_and_serves_a_ride() {
     let world = World::with_driver().await;

@@ -70,7 +70,7 @@ pub struct Offer {
     pub created_at_ms: u64,
     /// Time left to answer, in milliseconds.
     pub expires_in_ms: u64,
-    /// How long the app shows the offer, in milliseconds. It is less than the time to answer.
+    /// How long the app shows the offer, in milliseconds, unless `expires_in_ms` is less.
     pub shown_ms: u32,
     /// True if the rider shares the car with others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

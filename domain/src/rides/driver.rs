@@ -237,6 +237,23 @@ pub fn hold(
     Ok(())
 }
 
+/// Returns how long the driver may still answer an offer whose timer was lost with its actor, as in
+/// a failover, in milliseconds.
+///
+/// The offer's TTL now counts from its creation, because no record says when the timer began. But
+/// the driver may have accepted during the outage, so at least [`late_answer_ms`] remains for their
+/// phone's next retry. With a wrong clock, the result is still between that minimum and the TTL.
+pub fn resumed_offer_ms(offer: &Offer, now: WallMs) -> u64 {
+    let ttl_ms = u64::from(offer.ttl_ms);
+    ttl_ms.saturating_sub(now.since(offer.created_at)).max(late_answer_ms(ttl_ms))
+}
+
+/// Returns the least time that an offer with this TTL stays open after an outage, in milliseconds.
+/// By default that is 5 s, and the driver's page backs off for at most 4.2 s.
+pub const fn late_answer_ms(ttl_ms: u64) -> u64 {
+    ttl_ms / 3
+}
+
 /// Ends an offer that the driver has not answered, because its time ran out.
 pub fn expire_hold(
     driver: &mut Driver,
@@ -447,4 +464,19 @@ fn record_outcome(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
 pub(crate) fn emit_availability(driver: &mut Driver, events: &mut Vec<EventKind>) {
     driver.version += 1;
     events.push(EventKind::Availability(driver.status()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::BookingId;
+
+    #[test]
+    fn a_resumed_offer_has_between_a_third_and_all_of_its_ttl_whatever_the_clock_says() {
+        let offer = samples::offer(OfferId::from_raw(1), BookingId::from_raw(2), samples::dee());
+        let offer = Offer { created_at: WallMs(100_000), ..offer };
+        let left_ms = [0, 100_000, 106_000, 114_000, u64::MAX]
+            .map(|now_ms| resumed_offer_ms(&offer, WallMs(now_ms)));
+        assert_eq!(left_ms, [15_000, 15_000, 9_000, 5_000, 5_000]);
+    }
 }

@@ -511,7 +511,7 @@ impl City {
         let mut phone = self.phone("inspector");
         let mut until = self.deadline().max(libc_overrides::now() + converged::CLEANUP_GRACE);
         if self.plan.has(Feature::Unscaled) {
-            // A new leader gives an offer its full time again, which here exceeds the deadline.
+            // An offer from just before the heal outlives the deadline.
             let offer_ttl = Duration::from_millis(self.plan.policy().policy.offer_ttl_ms.into());
             until = until.max(self.plan.heal + offer_ttl + converged::CLEANUP_GRACE);
         }

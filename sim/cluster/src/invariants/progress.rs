@@ -8,6 +8,7 @@
 use super::Violation;
 use domain::payments::payment::awaits_cash;
 use domain::payments::split;
+use domain::rides::driver::late_answer_ms;
 use proto::record::payments::PaymentState;
 use proto::record::rides::booking::OfferState;
 use proto::record::{Booking, Driver, JobState, Key, Offer, Payment, Rider, Trip};
@@ -60,17 +61,20 @@ pub struct OpenWork {
     work: Work,
     /// The slot of the record whose actor does the work, and that of its counterpart.
     pub slots: [Slot; 2],
-    /// Zero unless the work is an offer.
-    time_to_answer: Duration,
+    limit: Duration,
+    /// How much longer the work can take after a restart of its actor. Zero unless it is an offer.
+    restart_credit: Duration,
 }
 
 impl OpenWork {
     const fn new(work: Work, slots: [Slot; 2]) -> Self {
-        Self { work, slots, time_to_answer: Duration::ZERO }
+        Self { work, slots, limit: TIMEOUT, restart_credit: Duration::ZERO }
     }
 
     fn for_offer(work: Work, slots: [Slot; 2], offer: &Offer) -> Self {
-        Self { work, slots, time_to_answer: Duration::from_millis(offer.ttl_ms.into()) }
+        let ttl_ms = u64::from(offer.ttl_ms);
+        let limit = TIMEOUT + Duration::from_millis(ttl_ms);
+        Self { work, slots, limit, restart_credit: Duration::from_millis(late_answer_ms(ttl_ms)) }
     }
 }
 
@@ -171,7 +175,7 @@ impl Progress {
         let before = std::mem::take(&mut self.stopwatches);
         let mut violations = Vec::new();
         for one in open {
-            let (work, limit) = (one.work, TIMEOUT + one.time_to_answer);
+            let OpenWork { work, limit, .. } = *one;
             let watched = self.watched.entry(work.kind().to_owned()).or_default();
             let stopwatch = match (before.get(&work).copied(), term(one)) {
                 (Some((known, took)), Some(term)) if known == term => {
@@ -196,12 +200,12 @@ impl Progress {
     }
 
     /// Takes the total number of restarts of actors that time offers. Such an actor has lost its
-    /// timer, and gives the driver the full time again. So each restart credits that time.
+    /// timer, and waits at least for a late answer. So each restart credits that time.
     pub fn credit_restarts(&mut self, restarts: usize, open: &[OpenWork]) {
         let new = restarts - std::mem::replace(&mut self.restarts, restarts);
         for one in open {
             if let Some((_, took)) = self.stopwatches.get_mut(&one.work) {
-                *took = took.saturating_sub(std::iter::repeat_n(one.time_to_answer, new).sum());
+                *took = took.saturating_sub(std::iter::repeat_n(one.restart_credit, new).sum());
             }
         }
     }
@@ -225,11 +229,12 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_of_an_actor_excuses_only_the_time_of_an_offer() {
+    fn a_restart_of_an_actor_excuses_only_the_wait_for_a_late_answer() {
         let release = OpenWork::new(Work::Release(TripId::from_raw(1)), [Slot(1); 2]);
         let work = Work::HeldOffer(OfferId::from_raw(1));
-        let offer = OpenWork { work, time_to_answer: Duration::from_secs(4), ..release };
-        for (open, expected) in [([release], 11), ([offer], 19)] {
+        let [limit, restart_credit] = [14, 1].map(Duration::from_secs);
+        let offer = OpenWork { work, limit, restart_credit, ..release };
+        for (open, expected) in [([release], 11), ([offer], 16)] {
             let mut progress = Progress::default();
             let reported_at = (0..30).find(|second| {
                 progress.credit_restarts(usize::from(*second > 8), &open);

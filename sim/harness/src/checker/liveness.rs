@@ -291,13 +291,15 @@ impl CarLog {
         unnoticed_ms: u64,
     ) -> Vec<(Range<u64>, Point)> {
         let Limits { idle_ms, offer_ttl_ms, offers_per_minute_max: max, .. } = *limits;
-        // Without a majority an offer cannot end, and afterwards it gets its full time again.
+        // Without a majority an offer cannot end. Afterwards it has at least a third of its TTL.
         let outages = faults.iter().filter(|it| !it.has_majority);
         let outages = Periods::of(outages.map(|it| it.period.clone()));
         let offered = self.offers.iter().map(|at_ms| {
-            let gaps = outages.gaps(*at_ms..u64::MAX);
-            let last_try = gaps.iter().find(|gap| gap.end - gap.start >= offer_ttl_ms);
-            *at_ms..last_try.map_or(u64::MAX, |gap| gap.start + offer_ttl_ms + idle_ms)
+            let idle_at = outages.gaps(*at_ms..u64::MAX).into_iter().find_map(|gap| {
+                let ends_at = (at_ms + offer_ttl_ms).max(gap.start + offer_ttl_ms / 3);
+                Some(ends_at + idle_ms).filter(|idle_at| *idle_at <= gap.end)
+            });
+            *at_ms..idle_at.unwrap_or(u64::MAX)
         });
         let resting = self.offers.windows(max.max(1)).filter(|_| max > 0);
         let resting = resting.map(|times| times[max - 1]..times[0] + offer_ttl_ms + MINUTE_MS);

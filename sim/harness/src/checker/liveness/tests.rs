@@ -337,13 +337,13 @@ fn availability_counts_the_riders_who_arrive_during_an_outage() {
 }
 
 #[test]
-fn a_car_keeps_its_offer_for_the_full_time_after_an_outage() {
+fn a_car_keeps_its_offer_for_a_late_answer_after_an_outage() {
     let violations = |has_majority, end_ms| {
         let fault = FaultPeriod { period: 65_000..99_000, has_majority, ..fault_of(2) };
         Town::with_car(1.0).offered(60_000).during(fault, end_ms, false).1.len()
     };
-    assert_eq!(violations(true, 140_000), 1);
-    assert_eq!((violations(false, 140_000), violations(false, 150_000)), (0, 1));
+    assert_eq!(violations(true, 130_000), 1);
+    assert_eq!((violations(false, 130_000), violations(false, 140_000)), (0, 1));
 }
 
 #[test]
