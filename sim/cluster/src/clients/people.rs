@@ -51,6 +51,8 @@ const MOVES_WITHIN_MS: u64 = 7_000;
 /// How far north of [`CITY_CENTRE`] the outskirts begin and end, in degrees: 1.9 to 2.2 km. By the
 /// default policy's estimate, that is 5 to 10 minutes from every place in town.
 const OUTSKIRTS: (f64, f64) = (0.017, 0.020);
+/// How long the last faults can outlast the start of the heal, because stopped nodes must boot.
+const HEAL_DURATION: Duration = Duration::from_secs(2);
 
 /// Creates the riders and drivers for a plan.
 pub(super) fn population(
@@ -258,9 +260,11 @@ pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
     let body = json!({ "name": name, "external_id": name });
     let mut rng = SeededRng::of(city.seed, name);
     let me = register_rider(city, name, body, &mut rng).await;
-    let recovered = city.plan.heal + Duration::from_millis(RECOVERY_MS);
-    // The checker counts a car as free only once it has been idle for a while.
-    let idle = Duration::from_millis(city.plan.policy().limits().idle_ms);
+    let recovered = city.plan.heal + HEAL_DURATION + Duration::from_millis(RECOVERY_MS);
+    // The checker counts a car as free only a while after its last offer would have expired, even
+    // if the ride was over by then.
+    let limits = city.plan.policy().limits();
+    let idle = Duration::from_millis(limits.offer_ttl_ms + limits.idle_ms);
     sleep(recovered.saturating_sub(libc_overrides::now()).max(idle) + rng.ms(10..200)).await;
     let dropoff = random_point(city, &mut rng);
     let lat = CITY_CENTRE.0 + rng.between(OUTSKIRTS.0, OUTSKIRTS.1);
