@@ -71,13 +71,14 @@ pub(in crate::clients::driver) async fn run_phone(
         let node = rng.other_than(context.addresses.node_count(), last);
         last = Some(node);
         refused += 1;
-        let address = Some(context.addresses.at(node));
-        if let Some(socket) = dial(&context, &me, node, cursor.as_deref()).await {
+        // The list can shrink while the socket is open, so the index is resolved only once.
+        let address = context.addresses.at(node);
+        if let Some(socket) = dial(&context, &me, address, cursor.as_deref()).await {
             refused = 0;
             context.counters.sockets.inc();
-            note_reporting(&context, &me, address, true);
-            run_socket(&context, &me, node, socket, &mut cursor, &mut rng, &jobs).await;
-            note_reporting(&context, &me, address, false);
+            note_reporting(&context, &me, Some(address), true);
+            run_socket(&context, &me, (node, address), socket, &mut cursor, &mut rng, &jobs).await;
+            note_reporting(&context, &me, Some(address), false);
             context.counters.sockets.dec();
             context.counters.sockets_lost.inc();
         }
@@ -102,11 +103,10 @@ fn note_reporting(
 async fn dial(
     context: &ClientContext,
     me: &DriverState,
-    node: usize,
+    address: SocketAddr,
     cursor: Option<&str>,
 ) -> Option<Socket> {
     let cursor = cursor.map_or_else(String::new, |cursor| format!("?cursor={cursor}"));
-    let address = context.addresses.at(node);
     let url = format!("ws://{address}/v1/drivers/{}/stream{cursor}", me.id);
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)
@@ -124,7 +124,7 @@ async fn dial(
 async fn run_socket(
     context: &Arc<ClientContext>,
     me: &Arc<DriverState>,
-    node: usize,
+    (node, address): (usize, SocketAddr),
     mut socket: Socket,
     cursor: &mut Option<String>,
     rng: &mut SeededRng,
@@ -145,10 +145,9 @@ async fn run_socket(
             Signal::Online { .. } => {}
             Signal::Disconnected => return,
             Signal::Frozen => {
-                let address = Some(context.addresses.at(node));
-                note_reporting(context, me, address, false);
+                note_reporting(context, me, Some(address), false);
                 me.wait_for_signal().await;
-                note_reporting(context, me, address, true);
+                note_reporting(context, me, Some(address), true);
             }
         }
         tokio::select! {
