@@ -195,6 +195,12 @@ impl Turn<'_> {
         progress.awaits_marks =
             due.is_some() && !ledger.shares_database(self.settings, series.group).await?;
         if let Some(held) = due.filter(|_| !progress.awaits_marks) {
+            // The connection may have moved to another server since the first status. Either that
+            // one or this one comes from the server that has the marks.
+            let again = within(WRITE_TIMEOUT, database.status(series, held_since)).await?;
+            if (again.owner, again.held) != (Some(owner), Some(held)) {
+                return Err(Interrupted::Raced);
+            }
             self.evict(&archive, held, held_since).await?;
         }
         if progress.swept_at != swept.at {

@@ -4,11 +4,6 @@
 //! The database holds a segment for `LOCAL_MS` before the nodes evict it. So it may lose the
 //! uploads of a shorter time, but no more. If it goes back further, an operator restores the newest
 //! copy. That loses the uploads since the fault began, so it too happens within that time.
-//!
-//! # Not done
-//!
-//! A machine leaves the second copy only while it reads no status. A leader asks what is held and
-//! who has marked in two calls, and would evict wrongly if its database changed between them.
 
 use crate::random::SeededRng;
 use crate::world::clock::TrueClock;
@@ -44,8 +39,6 @@ const LOST_UPLOADS_MS: Range<u64> = 1_000..LOCAL_MS - 1_000;
 /// How long a machine uses a second copy, in milliseconds. That is enough to upload a segment to it
 /// and to evict that.
 const SPLIT_MS: Range<u64> = LOCAL_MS + 3_000..LOCAL_MS + 4_000;
-/// Longer than the time between those two calls of a leader.
-const TURN: Duration = Duration::from_millis(200);
 /// How long replies are lost in a row, and then arrive, in milliseconds.
 const BURST_MS: Range<u64> = 1..10;
 
@@ -107,8 +100,6 @@ pub struct SimulatedArchive {
     second_copy: MemoryArchive,
     /// The machine that uses the second copy.
     stray: Mutex<Option<usize>>,
-    /// When that machine last read a status.
-    stray_read_at: Mutex<Duration>,
     counts: Arc<Mutex<ArchiveCounts>>,
 }
 
@@ -211,9 +202,6 @@ impl SimulatedArchive {
                     *self.stray.lock() = (!machines.is_empty()).then(|| rng.choose(&machines));
                     tracing::info!(stray = ?*self.stray.lock(), "a machine uses the second copy");
                     sleep_within(rng.ms(SPLIT_MS), heal).await;
-                    while libc_overrides::now() < heal.min(*self.stray_read_at.lock() + TURN) {
-                        sleep_within(TURN, heal).await;
-                    }
                     *self.stray.lock() = None;
                 }
             }
@@ -265,9 +253,6 @@ impl ArchiveDatabase for Connection {
     fn status(&self, series: Series, mut stored_until: WallMs) -> Call<'_, SeriesStatus> {
         if self.archive.uses_true_time {
             stored_until = stored_until.min(WallMs(TrueClock.wall().0 - LOCAL_MS));
-        }
-        if *self.archive.stray.lock() == Some(self.machine) {
-            *self.archive.stray_read_at.lock() = libc_overrides::now();
         }
         self.database().status(series, stored_until)
     }
