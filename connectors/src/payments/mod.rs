@@ -105,6 +105,18 @@ impl Providers {
         Some(service.settings.webhook_secrets.iter().any(by))
     }
 
+    /// Returns the payment intent of a charge, refund or dispute at the service with this name.
+    /// `None` if there is no such object, or if `kind` is another type.
+    pub async fn intent_of(
+        &self,
+        name: &str,
+        kind: &str,
+        id: &str,
+    ) -> Result<Option<String>, ProviderError> {
+        let read = |stripe: Stripe| async move { stripe.intent_of(kind, id).await };
+        self.call(ProviderSelector::Named(name), read).await
+    }
+
     /// Returns true if calls to a service are stopped, because it fails.
     pub fn is_stopped(&self) -> bool {
         self.breakers.lock().values().any(CircuitBreaker::is_open)

@@ -8,7 +8,8 @@
 //! | 429 | the service has too many requests, and has not executed this one |
 //! | 409 | a request with the same idempotency key is under way |
 //! | 400 with the type `idempotency_error` | the same key had other parameters |
-//! | other 4xx with an error of the service | the request is refused for good |
+//! | other 4xx about the card, the customer or the amount | the request is refused for good |
+//! | other 4xx with an error of the service | the account has a problem, such as a pause |
 //! | 408, and other 4xx | a proxy has responded; the service may have executed the request |
 //! | 5xx with an error of the service | it has failed, and repeats this response for the same idempotency key |
 //! | other 5xx | a proxy has given up; the service may still be executing the request |
@@ -45,10 +46,28 @@ const ERROR_TYPES: [&str; 4] =
     ["api_error", "card_error", "idempotency_error", "invalid_request_error"];
 /// Number of objects in a page, the most that Stripe allows.
 const PAGE_SIZE: &str = "100";
-/// The statuses of a dispute whose amount has left the merchant's account. Any other status means
-/// that the dispute is only an inquiry, or that the merchant has won
-/// (<https://docs.stripe.com/api/disputes/object>).
-const WITHDRAWN_STATUSES: [&str; 3] = ["needs_response", "under_review", "lost"];
+/// The parameters that belong to one payment, and the beginnings of the error codes about them
+/// (<https://docs.stripe.com/error-codes>). Any other error would hit each payment.
+const OWN_PARAMETERS: [&str; 6] =
+    ["amount", "charge", "customer", "payment_intent", "payment_method", "return_url"];
+const OWN_CODES: [&str; 9] = [
+    "amount_too_",
+    "charge_",
+    "customer_",
+    "invalid_charge_amount",
+    "payment_intent_",
+    "payment_method_",
+    "refund_disputed_payment",
+    "resource_missing",
+    "setup_intent_",
+];
+/// These codes begin like those, but mean that the account has not enabled something.
+const ACCOUNT_CODES: [&str; 2] = ["charge_exceeds_source_limit", "payment_method_unactivated"];
+/// The statuses of a dispute whose amount is in the merchant's account: they have won, or it is
+/// only an inquiry (<https://docs.stripe.com/api/disputes/object>). Any other status counts, also
+/// one that is newer than this list.
+const UNWITHDRAWN_STATUSES: [&str; 5] =
+    ["won", "prevented", "warning_needs_response", "warning_under_review", "warning_closed"];
 /// Stripe counts these currencies in hundredths, although they no longer have a minor unit.
 const CURRENCIES_IN_HUNDREDTHS: [&str; 2] = ["ISK", "UGX"];
 
@@ -187,6 +206,14 @@ impl MovementBody {
     fn is_any_of(&self, statuses: &[&str]) -> bool {
         self.status.as_deref().is_some_and(|status| statuses.contains(&status))
     }
+
+    fn has_succeeded(&self) -> bool {
+        self.is_any_of(&["succeeded"])
+    }
+
+    fn is_withdrawn(&self) -> bool {
+        !self.is_any_of(&UNWITHDRAWN_STATUSES)
+    }
 }
 
 /// The payment intent of a charge, refund or dispute. Stripe sends its id, or the whole object if
@@ -217,6 +244,17 @@ fn is_stripe_error(response: &Response) -> bool {
     response.json["error"]["type"].as_str().is_some_and(|kind| ERROR_TYPES.contains(&kind))
 }
 
+/// Returns true if a refusal is about one payment, and not about the merchant's account.
+fn is_about_payment(response: &Response) -> bool {
+    let text = |name: &str| response.json["error"][name].as_str().unwrap_or_default();
+    let code = text("code");
+    let is_own = matches!(response.status, 402 | 404)
+        || matches!(text("type"), "card_error" | "idempotency_error")
+        || OWN_PARAMETERS.contains(&text("param"))
+        || OWN_CODES.iter().any(|own| code.starts_with(own));
+    is_own && !ACCOUNT_CODES.contains(&code)
+}
+
 /// Classifies a response, which may come from Stripe or from a proxy.
 ///
 /// # Errors
@@ -235,7 +273,8 @@ pub fn classify(response: &Response) -> Result<(), ProviderError> {
         (ResponseClass::Refused, _) if error["code"] == "amount_too_small" => {
             ProviderError::TooSmall
         }
-        (ResponseClass::Refused, _) => ProviderError::Refused(why),
+        (ResponseClass::Refused, _) if is_about_payment(response) => ProviderError::Refused(why),
+        (ResponseClass::Refused, _) => ProviderError::Failed(why),
         (ResponseClass::Unknown, 500..) if is_stripe_error(response) => ProviderError::Failed(why),
         (ResponseClass::Unknown, _) => ProviderError::Lost(why),
     })
@@ -477,8 +516,8 @@ impl Stripe {
     }
 
     pub(super) async fn returned(&self, id: &str) -> Result<Returned, ProviderError> {
-        let refunded_minor = self.sum("refunds", id, &["succeeded"]).await?;
-        let disputed_minor = match self.sum("disputes", id, &WITHDRAWN_STATUSES).await {
+        let refunded_minor = self.sum("refunds", id, MovementBody::has_succeeded).await?;
+        let disputed_minor = match self.sum("disputes", id, MovementBody::is_withdrawn).await {
             // Some Stripe-compatible services have no endpoint for disputes, so count none.
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => 0,
             sum => sum?,
@@ -486,13 +525,12 @@ impl Stripe {
         Ok(Returned { refunded_minor, disputed_minor })
     }
 
-    /// Sums a payment intent's refunds or disputes, as `list` selects. Only those with one of the
-    /// `statuses` count.
+    /// Sums a payment intent's refunds or disputes, as `list` selects.
     async fn sum(
         &self,
         list: &'static str,
         id: &str,
-        statuses: &[&str],
+        counts: fn(&MovementBody) -> bool,
     ) -> Result<u64, StripeError> {
         let query = [("payment_intent", id.to_owned()), ("limit", PAGE_SIZE.to_owned())];
         let all: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
@@ -501,13 +539,33 @@ impl Stripe {
                 ProviderError::Refused(format!("it has more than {PAGE_SIZE} {list}")).into()
             );
         }
-        let counted = all.data.into_iter().filter(|movement| movement.is_any_of(statuses));
+        let counted = all.data.into_iter().filter(counts);
         Ok(counted.map(|movement| statement_line(movement).minor).fold(0, u64::saturating_add))
     }
 
     pub(super) async fn payment_of(&self, id: &str) -> Result<Option<PaymentId>, ProviderError> {
         match self.send::<IntentBody>(self.get(url_path!("payment_intents/{}", id), &[])).await {
             Ok(intent) => Ok(intent.metadata.payment.and_then(|payment| payment.parse().ok())),
+            Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns the payment intent of the object that a thin event names by its type and id.
+    pub(super) async fn intent_of(
+        &self,
+        kind: &str,
+        id: &str,
+    ) -> Result<Option<String>, ProviderError> {
+        let path = match kind {
+            "payment_intent" => return Ok(Some(id.to_owned())),
+            "charge" => url_path!("charges/{}", id),
+            "refund" => url_path!("refunds/{}", id),
+            "dispute" => url_path!("disputes/{}", id),
+            _ => return Ok(None),
+        };
+        match self.send::<MovementBody>(self.get(path, &[])).await {
+            Ok(movement) => Ok(Some(statement_line(movement).intent).filter(|it| is_reference(it))),
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -640,18 +698,17 @@ impl Stripe {
         query.push(("expand[]", "data.payment_intent".to_owned()));
         // List charges rather than payment intents. Stripe filters by creation time, and an intent
         // can be days older than its charge.
-        let (list, statuses): (_, &[&str]) = match wanted.of {
-            StatementKind::Charges => ("charges", &["succeeded"]),
-            StatementKind::Refunds => ("refunds", &["succeeded"]),
-            StatementKind::FailedRefunds => ("refunds", &["failed", "canceled"]),
+        let (list, counts): (_, fn(&MovementBody) -> bool) = match wanted.of {
+            StatementKind::Charges => ("charges", MovementBody::has_succeeded),
+            StatementKind::Refunds => ("refunds", MovementBody::has_succeeded),
+            StatementKind::FailedRefunds => ("refunds", |it| it.is_any_of(&["failed", "canceled"])),
             StatementKind::Disputes => {
-                ("disputes", &["needs_response", "under_review", "lost", "won"])
+                ("disputes", |it| it.is_withdrawn() || it.is_any_of(&["won"]))
             }
         };
         let page: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
         let next = page.data.last().filter(|_| page.has_more).map(|last| last.id.clone());
-        let lines =
-            page.data.into_iter().filter(|it| it.is_any_of(statuses)).map(statement_line).collect();
+        let lines = page.data.into_iter().filter(counts).map(statement_line).collect();
         Ok(StatementPage { lines, next })
     }
 }

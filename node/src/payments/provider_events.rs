@@ -26,7 +26,8 @@ access!(event: signed);
 /// Takes an event of a payment service.
 ///
 /// For the payment service, as in Stripe's webhooks. It signs each event with a secret, and needs
-/// no token. `name` is that of the service in the table `payments`.
+/// no token. Snapshot events and thin events both work. `name` is that of the service in the table
+/// `payments`.
 #[utoipa::path(
     post,
     path = "/v1/providers/{name}/events",
@@ -52,13 +53,20 @@ pub(crate) async fn event(State(app): State<App>, Id(name): Id<String>, request:
     let event: Value = serde_json::from_slice(&body).unwrap_or_default();
     let text = |pointer| event.pointer(pointer).and_then(Value::as_str);
     let kind = text("/type").unwrap_or_default();
+    let kind = kind.strip_prefix("v1.").unwrap_or(kind);
     let audit = REVERSAL_EVENT_PREFIXES.iter().any(|prefix| kind.starts_with(prefix));
+    let unknown = |error| Refusal::new(Code::Retry, format!("{error}; send the event again"));
     let mut payment = text("/data/object/metadata/payment").and_then(|id| id.parse().ok());
     // A dispute, and a refund from the service's own console, name only the payment intent.
-    let intent = text("/data/object/payment_intent").filter(|intent| is_reference(intent));
-    if let Some(intent) = intent.filter(|_| audit && payment.is_none()) {
-        let intent = IntentRef { provider: name.clone(), intent: intent.to_owned() };
-        let unknown = |error| Refusal::new(Code::Retry, format!("{error}; send the event again"));
+    let intent = text("/data/object/payment_intent").filter(|it| audit && is_reference(it));
+    let mut intent = intent.map(str::to_owned);
+    // A thin event has only the id of its object.
+    let related = text("/related_object/id").filter(|id| is_reference(id));
+    if let Some((kind, id)) = text("/related_object/type").zip(related) {
+        intent = app.providers.intent_of(&name, kind, id).await.map_err(unknown)?;
+    }
+    if let Some(intent) = intent.filter(|_| payment.is_none()) {
+        let intent = IntentRef { provider: name.clone(), intent };
         payment = app.provider.payment_of(intent).await.map_err(unknown)?;
     }
     // Other objects of the same account concern nobody here. A tenant can sign any event, so it

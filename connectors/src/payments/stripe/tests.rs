@@ -163,7 +163,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
     let service = Service::start().await;
     let stripe = &service.stripe;
     let refused = |status| {
-        let error = json!({ "type": "invalid_request_error", "message": "no" });
+        let error = json!({ "type": "invalid_request_error", "code": "payment_intent_unexpected_state", "message": "no" });
         let mut body = json!({ "error": error });
         body["error"]["payment_intent"] = intent_in(status);
         (400, body)
@@ -205,7 +205,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
 #[tokio::test]
 async fn an_error_says_whether_the_request_can_take_effect() {
     let service = Service::start().await;
-    let error = json!({ "error": { "type": "invalid_request_error", "message": "why" } });
+    let error = json!({ "error": { "type": "invalid_request_error", "param": "amount", "message": "why" } });
     let why = |status: u16| format!("status {status}: why");
     for (status, expected) in [
         (400, ProviderError::Refused(why(400))),
@@ -224,6 +224,55 @@ async fn an_error_says_whether_the_request_can_take_effect() {
     let url = format!("http://{closed}").parse().unwrap();
     let nobody = Stripe::new(Settings { url, ..service.stripe.settings.clone() }).unwrap();
     assert!(matches!(nobody.look_up("pi_1").await, Err(ProviderError::Unavailable(_))));
+}
+
+#[tokio::test]
+async fn an_error_of_the_account_fails_no_payment() {
+    let service = Service::start().await;
+    for (code, is_final) in [
+        (Value::Null, false),
+        (json!("account_invalid"), false),
+        (json!("testmode_charges_only"), false),
+        (json!("payment_method_unactivated"), false),
+        (json!("amount_too_large"), true),
+        (json!("resource_missing"), true),
+    ] {
+        let error =
+            json!({ "type": "invalid_request_error", "code": code, "message": "No charges now" });
+        service.responds_with([(400, json!({ "error": error }))]);
+        let error = service.stripe.create(&new_intent("EUR")).await.unwrap_err();
+        assert_eq!(matches!(error, ProviderError::Refused(_)), is_final, "{code}: {error:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_dispute_counts_unless_it_is_won_or_only_an_inquiry() {
+    let service = Service::start().await;
+    let list = |data: Value| (200, json!({ "has_more": false, "data": data }));
+    for (status, minor) in [("lost", 642), ("in_appeal", 642), ("won", 0), ("warning_closed", 0)] {
+        let dispute = json!({ "id": "dp_1", "status": status, "amount": 642, "currency": "eur", "payment_intent": "pi_1" });
+        service.responds_with([list(json!([])), list(json!([dispute]))]);
+        assert_eq!(
+            service.stripe.returned("pi_1").await.unwrap().disputed_minor,
+            minor,
+            "{status}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_object_of_a_thin_event_leads_to_its_intent() {
+    let service = Service::start().await;
+    let refund = json!({ "id": "re_1", "status": "failed", "amount": 1, "currency": "eur", "payment_intent": "pi_1" });
+    service.responds_with([(200, refund)]);
+    for (kind, id, intent) in [
+        ("refund", "re_1", Some("pi_1")),
+        ("payment_intent", "pi_2", Some("pi_2")),
+        ("payout", "po_1", None),
+    ] {
+        assert_eq!(service.stripe.intent_of(kind, id).await.unwrap().as_deref(), intent);
+    }
+    assert_eq!(service.received(), ["GET /v1/refunds/re_1"]);
 }
 
 #[tokio::test]
