@@ -4,6 +4,7 @@
 use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::Refusal;
+use proto::machine::Level;
 use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
 use proto::record::notifications::{Device, EmergencyContact};
@@ -120,6 +121,9 @@ pub type RecoveredAt = Arc<dyn Fn() -> Option<WallMs> + Send + Sync>;
 
 /// Returns when an operator last accepted that the archive database has lost records.
 pub type ArchiveLostAt = Arc<dyn Fn() -> Option<WallMs> + Send + Sync>;
+
+/// Returns the feature level of the cluster.
+pub type FeatureLevel = Arc<dyn Fn() -> Level + Send + Sync>;
 
 /// A condition on a city that may change while the node runs.
 pub type CityPredicate = Arc<dyn Fn(CityId) -> bool + Send + Sync>;

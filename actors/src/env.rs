@@ -2,7 +2,7 @@
 //! reaches the ledger, the network or another actor.
 
 use crate::counters::Counters;
-use crate::deps::{ArchiveLostAt, RecoveredAt};
+use crate::deps::{ArchiveLostAt, FeatureLevel, RecoveredAt};
 use crate::eta::Estimator;
 use crate::stages::{DispatchPart, Stage, Stages};
 use arc_swap::ArcSwap;
@@ -28,6 +28,7 @@ pub(crate) struct Env {
     pub(crate) off: Arc<ArcSwap<BTreeSet<String>>>,
     pub(crate) recovered_at: RecoveredAt,
     pub(crate) archive_lost_at: ArchiveLostAt,
+    pub(crate) level: FeatureLevel,
     pub(crate) seeded_bugs: SeededBugs,
     pub(crate) stages: Arc<dyn Stages>,
     pub(crate) counters: Counters,

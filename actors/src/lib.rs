@@ -75,7 +75,7 @@ pub use dispatch::candidates::Matcher;
 pub use load_shedding::ReadPermit;
 pub use requests::follow::FEEDS_PER_REQUEST_MAX;
 pub use runtime::{Gauges, Runtime, RuntimeDeps};
-pub use store::{has_responded, refusal, select};
+pub use store::{has_responded, inspect, refusal, select};
 pub use supervisor::{ActorKind, ActorStats, FailPoint, INJECTED_PANIC, PanicInjector};
 pub use supply::Cells;
 pub use supply::pings_by_cell::{CellPings, PingsByCell};

@@ -2,8 +2,8 @@
 
 use crate::counters::Counters;
 use crate::deps::{
-    Alarms, ArchiveLostAt, CityPredicate, Explanations, Fencing, Notifications, RecoveredAt,
-    Sockets, Vault,
+    Alarms, ArchiveLostAt, CityPredicate, Explanations, FeatureLevel, Fencing, Notifications,
+    RecoveredAt, Sockets, Vault,
 };
 use crate::dispatch::Dispatcher;
 use crate::dispatch::candidates::Matcher;
@@ -99,6 +99,7 @@ pub struct RuntimeDeps {
     /// Returns when the cluster was last restored from a backup, or recovered with losses.
     pub recovered_at: RecoveredAt,
     pub archive_lost_at: ArchiveLostAt,
+    pub level: FeatureLevel,
     /// Returns true if this region serves a city.
     pub serves: CityPredicate,
     /// Checks commands about rides from before an outage of this region.
@@ -235,6 +236,7 @@ fn build_infra(deps: &RuntimeDeps) -> Infra {
         off: deps.off.clone(),
         recovered_at: deps.recovered_at.clone(),
         archive_lost_at: deps.archive_lost_at.clone(),
+        level: deps.level.clone(),
         stages: deps.stages.clone(),
         seeded_bugs: deps.seeded_bugs,
         counters: Counters::default(),

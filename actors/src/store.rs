@@ -70,7 +70,10 @@ pub(crate) fn decode_trail_piece(entry: ledger::Pair) -> Result<(WallMs, TrailPi
 }
 
 /// Reads from the state machine of the local replica. The result may be stale.
-fn inspect<T>(
+///
+/// # Errors
+/// If this node has no replica of the partition.
+pub fn inspect<T>(
     partitions: &Partitions,
     slot: Slot,
     read: impl Fn(&Machine) -> Option<T>,

@@ -383,6 +383,9 @@ pub struct PaymentStepped {
     /// True if the payment is a tip that was added after the ride, and not the trip's bill.
     #[serde(default)]
     pub tip: bool,
+    /// True if the payment is a raise of the trip's bill.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub raise: bool,
     /// Why the ride was marked for the office, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review_reason: Option<crate::ReviewReason>,
@@ -395,6 +398,10 @@ pub struct PaymentStepped {
     pub objected: bool,
     /// The amount of the payment, tax included, or that of the refund.
     pub amount_minor: u64,
+    /// The tax in what the rider pays after this event. It is absent for a payment of release
+    /// 0.3.0, until that is corrected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tax_minor: Option<u64>,
     /// The currency (ISO 4217).
     pub currency: String,
     /// Why the attempt failed. Failed payments have it.

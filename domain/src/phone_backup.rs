@@ -213,6 +213,7 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
         allowance_used: AllowanceUsed::default(),
         tipped: Vec::new(),
         lost_trips: None,
+        history_start: None,
         scheduled: Vec::new(),
         beside: Vec::new(),
         wallet: Wallet::default(),
@@ -252,6 +253,8 @@ pub fn driver_copy(driver: Driver) -> Driver {
         holds: Vec::new(),
         tipped: VecDeque::new(),
         adjustments: 0,
+        posted: None,
+        former_licences: None,
         ..driver
     }
 }

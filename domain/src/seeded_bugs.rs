@@ -87,6 +87,10 @@ pub enum SeededBug {
     SosForgetsLostCars,
     /// The second car earns a no-show fee, although the rider may be in the first.
     AboardPaysNoShow,
+    /// A refund leaves the tax as it was billed.
+    RefundKeepsTax,
+    /// A region keeps its bill for a trip that the first region has billed too.
+    BilledInBothRegions,
 }
 
 /// The seeded bugs.
@@ -130,6 +134,8 @@ impl SeededBugs {
         ("step-age-ignored", SeededBug::StepAgeIgnored),
         ("bill-not-checked", SeededBug::BillNotChecked),
         ("allowance-not-counted", SeededBug::AllowanceNotCounted),
+        ("refund-keeps-tax", SeededBug::RefundKeepsTax),
+        ("billed-in-both-regions", SeededBug::BilledInBothRegions),
         ("fence-ignored", SeededBug::FenceIgnored),
         ("lost-wake", SeededBug::LostWake),
         ("cancel-bypasses-actor", SeededBug::CancelBypassesActor),

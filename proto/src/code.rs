@@ -257,6 +257,15 @@ codes! {
     SettlementTooLarge = 6022, "SETTLEMENT_TOO_LARGE", final;
     /// Another device of this driver is in the car. Go online on this one to use it instead.
     OtherDevice = 3016, "OTHER_DEVICE", final;
+    // Needs feature level 4.
+    /// The bill can't be raised: it is unpaid, older than 120 days, or was raised three times.
+    RaiseClosed = 6023, "RAISE_CLOSED", final;
+    // Needs feature level 4.
+    /// Another region has the wallet, or may have billed this ride too, and has not responded yet.
+    AwaitsRegion = 6024, "AWAITS_REGION", final;
+    // Needs feature level 4.
+    /// `extras_minor` is more than the bill has in extras, or more than the change of the amount.
+    InvalidExtras = 6025, "INVALID_EXTRAS", final;
 }
 
 impl fmt::Display for Code {

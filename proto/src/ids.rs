@@ -22,6 +22,10 @@ use std::str::FromStr;
 const LAYOUT_VERSION: u128 = 1;
 /// The bit of the version that marks the payment of a tip.
 const TIP_FLAG: u128 = 1 << 127;
+/// The position of the two bits of the version that number the raises of a bill.
+const RAISE_SHIFT: u32 = 125;
+/// The bits in which the payments of one trip differ.
+const PAYMENT_FLAGS: u128 = TIP_FLAG | (PaymentId::RAISES_MAX as u128) << RAISE_SHIFT;
 const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
 /// Why a text is not an id of the requested kind.
@@ -167,14 +171,17 @@ wide_id!(
 );
 
 wide_id!(
-    /// The payment of a trip's bill, or of a tip after the ride. It has the bits of the trip's id,
-    /// so a trip has at most one of each.
+    /// The payment of a trip's bill, of a raise of that bill, or of a tip after the ride. It has
+    /// the bits of the trip's id, so none of them can exist twice.
     PaymentId,
     "pay_",
-    flag = TIP_FLAG
+    flag = PAYMENT_FLAGS
 );
 
 impl PaymentId {
+    /// How often a bill can be raised.
+    pub const RAISES_MAX: u8 = 3;
+
     /// Returns the payment of a trip.
     pub const fn of(trip: TripId) -> Self {
         Self(trip.0)
@@ -187,9 +194,27 @@ impl PaymentId {
     pub const fn is_tip(self) -> bool {
         self.0 & TIP_FLAG != 0
     }
+    /// Returns the payment of a raise, whose `number` is from 1 to [`Self::RAISES_MAX`].
+    pub const fn of_raise(trip: TripId, number: u8) -> Self {
+        debug_assert!(matches!(number, 1..=Self::RAISES_MAX));
+        Self(trip.0 | (number as u128) << RAISE_SHIFT)
+    }
+    /// Returns true for the payment of a raise.
+    pub const fn is_raise(self) -> bool {
+        !self.is_bill() && !self.is_tip()
+    }
+    /// Returns true for the payment of the trip's bill.
+    pub const fn is_bill(self) -> bool {
+        self.0 & PAYMENT_FLAGS == 0
+    }
+    /// Returns all payments that a trip can have, beginning with that of its bill.
+    pub fn all_of(trip: TripId) -> impl Iterator<Item = Self> {
+        let raises = (1..=Self::RAISES_MAX).map(move |number| Self::of_raise(trip, number));
+        [Self::of(trip), Self::of_tip(trip)].into_iter().chain(raises)
+    }
     /// Returns the trip that is paid.
     pub const fn trip(self) -> TripId {
-        TripId(self.0 & !TIP_FLAG)
+        TripId(self.0 & !PAYMENT_FLAGS)
     }
 }
 

@@ -132,6 +132,8 @@ fn kind(key: &[u8]) -> &'static str {
         Ok(Key::Adjustment(..)) => "adjustments",
         Ok(Key::WalletEntry(..)) => "entries of wallets",
         Ok(Key::Notes(_)) => "notes",
+        Ok(Key::SharedBill(_)) => "shared bills",
+        Ok(Key::DormantRides(..)) => "dormant rides",
         Ok(Key::Logins(_)) => "logins",
         Ok(Key::Daybook(..)) => "rows of the daybook",
         Ok(Key::Secret(_)) => "secrets",

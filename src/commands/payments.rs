@@ -344,26 +344,25 @@ impl<'a> ClusterClient<'a> {
         check: LineComparison,
     ) -> Result<Option<String>, ToolError> {
         let path = url_path!("/v1/payments/{}", payment);
-        let missing = || Some("the cluster does not have this payment".to_owned());
-        let Some(known) = self.fetch_payment(Method::GET, &path).await? else {
-            return Ok(missing());
+        let known = match self.fetch_payment(Method::GET, &path).await? {
+            Ok(known) => known,
+            Err(absent) => return Ok(absent.difference()),
         };
         if matches!(check, LineComparison::Agrees(differs) if differs(&line, &known).is_none()) {
             return Ok(None);
         }
         let looked_up = self.fetch_payment(Method::POST, &path.join("look-up")).await?;
-        Ok(looked_up.map_or_else(missing, |now| match check {
+        Ok(looked_up.map_or_else(Absent::difference, |now| match check {
             LineComparison::Agrees(differs) => differs(&line, &now),
             LineComparison::Stays => describe_correction(&known, &now),
         }))
     }
 
-    /// Requests a payment. Returns `None` if the cluster does not have it.
     async fn fetch_payment(
         &self,
         method: Method,
         path: &UrlPath,
-    ) -> Result<Option<Payment>, ToolError> {
+    ) -> Result<Result<Payment, Absent>, ToolError> {
         let (node, url) = address(self.target, path);
         let unreachable = |source| ToolError::Unreachable { node: node.clone(), source };
         let mut tries = 1;
@@ -375,11 +374,13 @@ impl<'a> ClusterClient<'a> {
             let response = request.send().await.map_err(unreachable)?;
             let status = response.status();
             if status.is_success() {
-                return response.json().await.map(Some).map_err(unreachable);
+                return response.json().await.map(Ok).map_err(unreachable);
             }
             let problem: Problem = response.json().await.map_err(unreachable)?;
-            if status == StatusCode::NOT_FOUND {
-                return Ok(None);
+            match status {
+                StatusCode::NOT_FOUND => return Ok(Err(Absent::Unknown)),
+                StatusCode::MISDIRECTED_REQUEST => return Ok(Err(Absent::InOtherRegion)),
+                _ => {}
             }
             // A partition may be changing its leader.
             if !problem.retryable || tries == TRIES {
@@ -388,6 +389,20 @@ impl<'a> ClusterClient<'a> {
             tries += 1;
             sleep(RETRY_DELAY).await;
         }
+    }
+}
+
+/// Why a cluster shows no payment.
+#[derive(Debug, Clone, Copy)]
+enum Absent {
+    Unknown,
+    /// Regions share their account at the service, and each compares its own bills.
+    InOtherRegion,
+}
+
+impl Absent {
+    fn difference(self) -> Option<String> {
+        matches!(self, Self::Unknown).then(|| "the cluster does not have this payment".to_owned())
     }
 }
 
@@ -412,6 +427,10 @@ mod tests {
             rider_id: RiderId::from_raw(1),
             driver_id: DriverId::from_raw(2),
             tip: false,
+            raise: false,
+            raise_reason: None,
+            tax_minor: None,
+            processing_refund: None,
             payment_method: "CARD".to_owned(),
             review_reason: None,
             charge_at_ms: None,

@@ -170,7 +170,17 @@ async fn with_trip(
         return Ok(json!({ "booking": booking }));
     };
     let path = url_path!("/v1/trips/{}", trip);
+    let mut raises = Vec::new();
+    for raise in PaymentId::all_of(trip).filter(|id| id.is_raise()) {
+        let payment =
+            fetch_or_null(session, reader, &url_path!("/v1/payments/{}", raise), None).await?;
+        if payment.is_null() {
+            break; // Raises are numbered without gaps.
+        }
+        raises.push(payment);
+    }
     Ok(json!({
+        "raises": raises,
         "booking": booking,
         "trip": fetch_or_null(session, reader, &path, None).await?,
         "receipt": fetch_or_null(session, reader, &path.join("receipt"), None).await?,

@@ -685,6 +685,10 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         .filter(|(endpoint, _)| endpoint != "POST /v1/sign-up/redeem")
         // These clusters have no taximeters. `node/tests/it/hails.rs` reaches it.
         .filter(|(_, code)| code != "INVALID_METER_READING")
+        // Only a raise can exceed the wallet. `domain/tests/it/books` reaches it.
+        .filter(|(endpoint, code)| {
+            !(endpoint == "POST /v1/payments/{id}/pay" && code == "WALLET_TOO_LOW")
+        })
         // It takes three waiting bills. `node/tests/it/bills.rs` reaches it.
         .filter(|(_, code)| code != "BILLS_WAITING")
         // A share can be paid for three days. `domain/tests/wallets.rs` reaches the end of them.

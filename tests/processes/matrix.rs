@@ -120,6 +120,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/payments/{id}/settlement", "OSA"),
     ("POST /v1/trips/{id}/tip", "RGO"),
     ("POST /v1/payments/{id}/refunds", "OS"),
+    ("POST /v1/payments/{id}/abandon-refund", "OS"),
+    ("POST /v1/payments/{id}/raises", "OSA"),
     ("POST /v1/payments/{id}/cash", "OSA"),
     ("POST /v1/payments/{id}/write-off", "OSA"),
     ("POST /v1/drivers/{id}/adjustments", "OA"),
@@ -280,6 +282,8 @@ fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value)
         "POST /v1/payments/{id}/settlement" | "POST /v1/trips/{id}/tip" => {
             json!({ "amount_minor": 1 })
         }
+        "POST /v1/payments/{id}/raises" => json!({ "amount_minor": 1, "reason": "A toll" }),
+        "POST /v1/payments/{id}/abandon-refund" => json!({ "refund": 1 }),
         "POST /v1/trips/{id}/rating" => json!({ "stars": 5 }),
         "POST /v1/trips/{id}/cash" => json!({ "paid": true }),
         "POST /v1/trips/{id}/safety-check" => json!({ "safe": true }),
@@ -392,7 +396,7 @@ async fn every_operation_is_for_the_roles_of_its_row() {
                 }
                 _ if operation.starts_with("GET") => request,
                 // Requests that move money need a key.
-                _ if ["refunds", "settlement", "adjustments", "wallet"]
+                _ if ["refunds", "raises", "settlement", "adjustments", "wallet"]
                     .iter()
                     .any(|it| operation.ends_with(it)) =>
                 {

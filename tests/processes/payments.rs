@@ -261,7 +261,7 @@ async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_accou
             .await;
         }
         cluster.wait_for_field(&refunded, "refunded_minor", 0).await;
-        cluster.wait_for_field(&disputed, "disputed_minor", total.clone()).await;
+        cluster.wait_for_field(&disputed, "disputed_minor", total).await;
         let accounts = cluster.get(1, "/v1/books").await.expect(200).json;
         let sum = |name: &str| {
             let partitions = accounts["partitions"].as_array().unwrap().iter();
@@ -270,7 +270,8 @@ async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_accou
                 .map(|sum| sum["sum_minor"].as_i64().unwrap())
                 .sum::<i64>()
         };
-        assert_eq!((sum("corrections"), json!(sum("losses"))), (0, total), "{accounts}");
+        // Tax and commission fall with the disputed 6.42, and the firm loses the driver's part.
+        assert_eq!(["corrections", "losses"].map(sum), [0, 480], "{accounts}");
         assert_eq!(reconcile(&cluster, &emulator).await.0, 0);
     }
 }

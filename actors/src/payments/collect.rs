@@ -14,8 +14,8 @@ use proto::RiderId;
 use proto::code::{Code, Refusal};
 use proto::record::Payment;
 use proto::record::command::{Command, Idempotency};
-use proto::record::payments::{Card, Charge, Failure, PaymentState};
-use proto::rpc::Challenge;
+use proto::record::payments::{Card, CashReceiver, Charge, Failure, PaymentState};
+use proto::rpc::{Challenge, SettleBill};
 use tracing::{debug, error, warn};
 
 /// The first delays between polls of the provider for a pending payment, in milliseconds.
@@ -33,6 +33,9 @@ const FAST_POLLS: u32 = 33;
 const AUTHENTICATION_POLL_MS: u64 = 5 * 60 * 1_000;
 /// How long the payer has to authenticate with their bank before the payment attempt fails.
 const AUTHENTICATION_TIMEOUT_MS: u64 = 15 * 60 * 1_000;
+/// A payment without an intent looks for one if it is older than this, in milliseconds. Its region
+/// may have been down, and another one may have charged the card with another idempotency key.
+const UNRECORDED_AFTER_MS: u64 = 60_000;
 
 /// The result of one processing step: the payment's state, and what it waits for.
 #[derive(Debug)]
@@ -44,7 +47,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    fn done(payment: Payment) -> Self {
+    pub(super) const fn done(payment: Payment) -> Self {
         Self { payment, challenge: None, next_poll: None }
     }
 }
@@ -97,10 +100,9 @@ impl RetryState {
         next_poll.copied().unwrap_or(later)
     }
 
-    /// Returns the idempotency key for a request to the provider. A provider may replay a stored
-    /// 5xx response for the same key, so the key changes after such a failure. After a lost
-    /// response, the key stays. So if an old and a new leader both process a payment, they use the
-    /// same keys in the same order, and get the same responses.
+    /// Returns the idempotency key for the creation of an intent. A provider may replay a stored
+    /// failure for the same key, so the key changes after one. That is safe, because a second
+    /// intent is never confirmed. After a lost response, the key stays.
     pub(super) fn key(&mut self, request: &str) -> String {
         if self.request != request {
             request.clone_into(&mut self.request);
@@ -114,7 +116,7 @@ impl RetryState {
 
     /// Passes `result` through. If the provider has failed, counts that, so that the next try gets
     /// a new idempotency key.
-    pub(super) fn record_result<T>(
+    pub(super) const fn record_result<T>(
         &mut self,
         result: Result<T, ProviderError>,
     ) -> Result<T, ProviderError> {
@@ -201,10 +203,11 @@ impl Processor {
         if intent.state == IntentState::Ready
             && let Some(committed) = intent_of(&payment)
         {
-            // The first attempt is automatic. The payer starts each later attempt in the app, and
-            // so is present to authenticate.
+            // The first attempt for a bill is automatic. The payer starts all others in the app,
+            // and so is present to authenticate.
             let return_url = state.return_url.clone();
-            let payer = if attempt == 1 { Payer::Absent } else { Payer::Present { return_url } };
+            let is_automatic = attempt == 1 && self.id.is_bill();
+            let payer = if is_automatic { Payer::Absent } else { Payer::Present { return_url } };
             self.ensure_payments_enabled()?;
             intent = self.call(|provider| provider.confirm(committed, payer)).await?;
         }
@@ -213,7 +216,9 @@ impl Processor {
             IntentState::Declined(why) => Charge::Failed { attempt, why },
             IntentState::Authenticating(challenge) => {
                 let now = self.env.clock.wall();
-                if now.since(payment.tried_at) <= AUTHENTICATION_TIMEOUT_MS {
+                // The response to a tip has no challenge. Its failure makes the app pay again.
+                let is_shown = attempt > 1 || !self.id.is_tip();
+                if is_shown && now.since(payment.tried_at) <= AUTHENTICATION_TIMEOUT_MS {
                     let challenge = Some(challenge);
                     let next_poll = Some(AUTHENTICATION_POLL_MS);
                     return Ok(Progress { payment, challenge, next_poll });
@@ -296,7 +301,9 @@ impl Processor {
         let created_at = self.id.created_at();
         let is_restored = (self.env.recovered_at)()
             .is_some_and(|at| created_at <= at || self.env.clock.wall() < created_at);
-        if !is_restored && payment.review.is_none() && self.id.region() == self.env.region {
+        let is_late = self.env.clock.wall().since(payment.opened_at) > UNRECORDED_AFTER_MS;
+        let is_own = payment.review.is_none() && self.id.region() == self.env.region;
+        if is_own && !is_restored && !is_late {
             return Ok(None);
         }
         let found = self.call(|provider| provider.find(new.clone())).await?;
@@ -350,7 +357,9 @@ impl Processor {
                 let (_, next_poll) = self.continue_refund(state, &payment, refunds).await?;
                 Ok(Progress { payment, challenge: None, next_poll })
             }
-            PaymentState::WrittenOff | PaymentState::Waiting(_) => Ok(Progress::done(payment)),
+            PaymentState::WrittenOff | PaymentState::Waiting(_) | PaymentState::AwaitsRegion => {
+                Ok(Progress::done(payment))
+            }
         }
     }
 
@@ -393,6 +402,9 @@ impl Processor {
         if payment.state.is_settled() {
             return Err(Code::PaymentSettled.into());
         }
+        if payment.state == PaymentState::AwaitsRegion {
+            return Ok(Progress::done(payment));
+        }
         let readiness = if matches!(payment.state, PaymentState::Waiting(_)) {
             Ok(RetryReadiness::Ready { cancelled: None })
         } else {
@@ -418,10 +430,10 @@ impl Processor {
     pub(super) async fn settle_bill(
         &self,
         state: &mut RetryState,
-        minor: u64,
-        idempotency: Option<Idempotency>,
+        request: SettleBill,
     ) -> Result<(), Refusal> {
-        let payment = self.store.payment(self.id).await?;
+        let SettleBill { minor, idempotency, extras_minor, .. } = request;
+        let payment = self.payment_to_correct().await?;
         if let Some(idempotency) = idempotency
             && let Some(first) = self.store.previous_response(payment.payer, idempotency).await?
         {
@@ -435,13 +447,14 @@ impl Processor {
             }
         })?;
         self.cancel_intent(state, &payment).await?;
-        let command = Command::SettleBill { payment: self.id, minor, intent: payment.intent };
+        let intent = payment.intent;
+        let command = Command::SettleBill { payment: self.id, minor, intent, extras_minor };
         self.store.propose::<Payment>(idempotency, command).await?;
         Ok(())
     }
 
     /// If a payment's deadline has passed, charges a bill that was awaiting approval, or writes off
-    /// a failed tip.
+    /// a failed tip or a raise that has lapsed.
     pub(super) async fn expire(
         &self,
         state: &mut RetryState,
@@ -449,7 +462,7 @@ impl Processor {
     ) -> Result<Progress, Refusal> {
         if deadline(&payment).is_none_or(|at| self.env.clock.trusted() < at) {
             Ok(Progress::done(payment))
-        } else if self.id.is_tip() {
+        } else if !self.id.is_bill() {
             self.write_off(state, None).await
         } else {
             self.commit_and_collect(state, None, Command::ChargeAfterNotice { payment: self.id })
@@ -534,9 +547,10 @@ impl Processor {
         state: &mut RetryState,
         idempotency: Option<Idempotency>,
     ) -> Result<Progress, Refusal> {
-        let payment = self.store.payment(self.id).await?;
+        let payment = self.payment_to_correct().await?;
         match payment.state {
             PaymentState::Paid => return Err(Code::PaymentSettled.into()),
+            PaymentState::AwaitsRegion => return Err(Code::AwaitsRegion.into()),
             PaymentState::WrittenOff => return Ok(Progress::done(payment)),
             PaymentState::Processing | PaymentState::Failed(_) | PaymentState::Waiting(_) => {}
         }
@@ -551,12 +565,14 @@ impl Processor {
     pub(super) async fn record_cash(
         &self,
         state: &mut RetryState,
+        receiver: Option<CashReceiver>,
         idempotency: Option<Idempotency>,
     ) -> Result<Progress, Refusal> {
         let mut payment = self.store.payment(self.id).await?;
         if !payment.state.is_settled() {
             self.cancel_intent(state, &payment).await?;
-            let command = Command::RecordCash { payment: self.id, intent: payment.intent };
+            let command =
+                Command::RecordCash { payment: self.id, intent: payment.intent, receiver };
             payment = self.store.propose_payment(self.id, idempotency, command).await?;
         } else if payment.collection.cash_paid() != Some(true) {
             return Err(Code::PaymentSettled.into());

@@ -21,16 +21,17 @@ use crate::infra::Infra;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, OnRepair, ReplySender};
 use collect::Progress;
-use domain::payments::payment::deadline;
+use domain::payments::payment::{deadline, set_breakdown};
 use domain::payments::provider::Provider;
 use ledger::Partitions;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::quota::{FairPool, Holder, Permit};
-use proto::record::command::Idempotency;
-use proto::record::payments::{PaymentState, RefundState};
+use proto::record::command::{Command, Idempotency};
+use proto::record::payments::{CashReceiver, PaymentState, RefundState};
 use proto::record::{Key, Payment, Refunds, Trip};
-use proto::rpc::{Challenge, GetBills, GetPayments, PaymentReply};
+use proto::rpc::{Challenge, GetBills, GetPayments, PaymentReply, RefundPayment, SettleBill};
 use proto::slot::frozen_hash;
 use proto::{BookingId, GroupId, PaymentId, RiderId, TripId, WallMs};
 use std::collections::BTreeMap;
@@ -74,11 +75,17 @@ pub(crate) enum Message {
     /// Cancel the intent and give up the amount.
     WriteOff { idempotency: Option<Idempotency>, reply: ReplySender<PaymentReply> },
     /// Cancel the intent and mark the amount as paid in cash.
-    RecordCash { idempotency: Option<Idempotency>, reply: ReplySender<PaymentReply> },
+    RecordCash {
+        receiver: Option<CashReceiver>,
+        idempotency: Option<Idempotency>,
+        reply: ReplySender<PaymentReply>,
+    },
     /// Store the office's decision about a waiting or failed bill.
-    Settle { minor: u64, idempotency: Option<Idempotency>, reply: ReplySender<PaymentReply> },
+    Settle { request: SettleBill, reply: ReplySender<PaymentReply> },
     /// Refund an amount, or all that is left.
-    Refund { minor: Option<u64>, idempotency: Option<Idempotency>, reply: ReplySender<Refunds> },
+    Refund { request: RefundPayment, reply: ReplySender<Refunds> },
+    /// Give up the refund with this number, unless the provider has it.
+    Abandon { number: u16, reply: ReplySender<PaymentReply> },
 }
 
 impl Message {
@@ -90,6 +97,7 @@ impl Message {
             | Self::LookUp { reply, .. }
             | Self::WriteOff { reply, .. }
             | Self::Settle { reply, .. }
+            | Self::Abandon { reply, .. }
             | Self::RecordCash { reply, .. } => reply.is_closed(),
             Self::Refund { reply, .. } => reply.is_closed(),
         }
@@ -118,7 +126,7 @@ struct RetryState {
     polls: u32,
     /// Whether the log says that the settings lack the payment's provider.
     is_reported: bool,
-    /// The last request with an idempotency key.
+    /// The last request for an intent.
     request: String,
     /// How often the provider has responded to it with status 5xx. Each needs a new key for the
     /// next try.
@@ -175,20 +183,24 @@ impl Actor for PaymentActor {
             Message::WriteOff { idempotency, reply } => {
                 processor.respond(reply, Box::pin(processor.write_off(state, idempotency))).await
             }
-            Message::RecordCash { idempotency, reply } => {
-                processor.respond(reply, Box::pin(processor.record_cash(state, idempotency))).await
+            Message::RecordCash { receiver, idempotency, reply } => {
+                let work = processor.record_cash(state, receiver, idempotency);
+                processor.respond(reply, Box::pin(work)).await
             }
-            Message::Settle { minor, idempotency, reply } => {
+            Message::Abandon { number, reply } => {
+                processor.respond(reply, Box::pin(processor.abandon_refund(number))).await
+            }
+            Message::Settle { request, reply } => {
                 // The response may come before the charge, but not before the decision.
-                let settled = Box::pin(processor.settle_bill(state, minor, idempotency)).await;
+                let settled = Box::pin(processor.settle_bill(state, request)).await;
                 let work = async {
                     settled?;
                     processor.look_up(state).await
                 };
                 processor.respond(reply, Box::pin(work)).await
             }
-            Message::Refund { minor, idempotency, reply } => {
-                processor.respond_to_refund(state, minor, idempotency, reply).await
+            Message::Refund { request, reply } => {
+                Box::pin(processor.respond_to_refund(state, request, reply)).await
             }
         };
         self.poll_later_or_stop(ctx, next_poll);
@@ -249,6 +261,26 @@ fn needs_actor(store: &Store, id: PaymentId) -> bool {
 }
 
 impl Processor {
+    /// Reads the payment for a correction of its amount. One that was opened without its
+    /// breakdown gets that from its trip, which a command may no longer be able to read.
+    async fn payment_to_correct(&self) -> Result<Payment, Refusal> {
+        let mut payment = self.store.payment(self.id).await?;
+        if payment.breakdown.is_some() || !self.id.is_bill() || (self.env.level)() < Level::FOURTH {
+            return Ok(payment);
+        }
+        // The trip of an erased rider is gone, and with it the knowledge of its tax.
+        let trip = self.store.read_one::<Trip>(Key::Trip(self.id.trip())).await?;
+        let Some(billed) = trip.and_then(|trip| Some(trip.bill?.breakdown())) else {
+            return Ok(payment);
+        };
+        if !payment.state.is_settled() {
+            let command = Command::SetBreakdown { payment: self.id, billed };
+            payment = self.store.propose_payment(self.id, None, command).await?;
+        }
+        set_breakdown(&mut payment, billed);
+        Ok(payment)
+    }
+
     /// Continues the charge or the refund that is under way, or acts on a deadline.
     async fn resume(&self, state: &mut RetryState) -> NextPoll {
         let payment = self.store.payment(self.id).await.ok()?;
@@ -261,7 +293,7 @@ impl Processor {
             PaymentState::Failed(_) | PaymentState::Waiting(_) => {
                 Box::pin(self.expire(state, payment)).await.ok()?.next_poll
             }
-            PaymentState::WrittenOff => None,
+            PaymentState::WrittenOff | PaymentState::AwaitsRegion => None,
         }
     }
 
@@ -303,6 +335,7 @@ async fn with_refunds(
         PaymentState::Processing
         | PaymentState::Failed(_)
         | PaymentState::WrittenOff
+        | PaymentState::AwaitsRegion
         | PaymentState::Waiting(_) => None,
     };
     Ok(PaymentReply { payment, refunds, challenge })
@@ -507,20 +540,20 @@ mod tests {
     }
 
     /// A request without a response may still take effect. With another key, the provider would
-    /// refund a second time.
+    /// create a second intent.
     #[test]
     fn only_a_response_that_the_provider_has_failed_leads_to_another_key() {
         let mut state = RetryState::default();
-        assert_eq!(state.key("refund 1"), "refund 1");
+        assert_eq!(state.key("intent 1"), "intent 1");
         let mut key_after = |error: fn(String) -> ProviderError| {
             let _failed = state.record_result::<()>(Err(error(String::new())));
-            state.key("refund 1")
+            state.key("intent 1")
         };
-        assert_eq!(key_after(ProviderError::Lost), "refund 1");
-        assert_eq!(key_after(ProviderError::Limited), "refund 1");
-        assert_eq!(key_after(ProviderError::Failed), "refund 1-2");
-        assert_eq!(key_after(ProviderError::Lost), "refund 1-2");
-        assert_eq!(state.key("refund 2"), "refund 2");
+        assert_eq!(key_after(ProviderError::Lost), "intent 1");
+        assert_eq!(key_after(ProviderError::Limited), "intent 1");
+        assert_eq!(key_after(ProviderError::Failed), "intent 1-2");
+        assert_eq!(key_after(ProviderError::Lost), "intent 1-2");
+        assert_eq!(state.key("intent 2"), "intent 2");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The steps of a refund. The record says which refund is under way, so a new leader looks for that
 //! one before it repeats the request.
 
-use super::collect::{StepError, intent_of};
+use super::collect::{Progress, StepError, intent_of};
 use super::{NextPoll, Processor, RESPONSE_TIMEOUT, RetryState};
 use crate::supervisor::ReplySender;
 use domain::payments::payment::{
@@ -10,9 +10,10 @@ use domain::payments::payment::{
 use domain::payments::provider::{NewRefund, ProviderError};
 use domain::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
-use proto::record::command::{Command, Idempotency};
+use proto::record::command::Command;
 use proto::record::payments::{PaymentState, RefundState};
 use proto::record::{Key, Payment, Refunds};
+use proto::rpc::RefundPayment;
 use std::pin::pin;
 use tokio::time::timeout;
 use tracing::{debug, error, warn};
@@ -23,11 +24,10 @@ impl Processor {
     pub(super) async fn respond_to_refund(
         &self,
         state: &mut RetryState,
-        minor: Option<u64>,
-        idempotency: Option<Idempotency>,
+        request: RefundPayment,
         reply: ReplySender<Refunds>,
     ) -> NextPoll {
-        let (payment, started) = match self.start_refund(minor, idempotency).await {
+        let (payment, started) = match self.start_refund(request).await {
             Ok(started) => started,
             Err(refusal) => {
                 let _caller_gone = reply.send(Err(refusal));
@@ -49,13 +49,11 @@ impl Processor {
 
     /// Commits that a refund is under way. A repeated request gets the state of its first refund,
     /// also after later ones.
-    async fn start_refund(
-        &self,
-        minor: Option<u64>,
-        idempotency: Option<Idempotency>,
-    ) -> Result<(Payment, Refunds), Refusal> {
-        let payment = self.store.payment(self.id).await?;
-        let command = Command::StartRefund { payment: Box::new(payment.clone()), minor };
+    async fn start_refund(&self, request: RefundPayment) -> Result<(Payment, Refunds), Refusal> {
+        let RefundPayment { minor, extras_minor, idempotency, .. } = request;
+        let payment = self.payment_to_correct().await?;
+        let command =
+            Command::StartRefund { payment: Box::new(payment.clone()), minor, extras_minor };
         let started = self.store.propose::<Refunds>(idempotency, command).await?;
         let last = self.store.refunds(&payment).await?.unwrap_or(started);
         let own = if last.number == started.number {
@@ -114,7 +112,8 @@ impl Processor {
             payment = %self.id, provider_totals = ?returned,
             "correcting refunds and disputes to match the provider"
         );
-        let command = Command::CorrectRefunds { known, returned };
+        let breakdown = known.breakdown.or(self.payment_to_correct().await?.breakdown);
+        let command = Command::CorrectRefunds { known: Refunds { breakdown, ..known }, returned };
         self.store.propose::<Refunds>(None, command).await.map(drop)
     }
 
@@ -136,7 +135,7 @@ impl Processor {
         if refunds.state != RefundState::Processing {
             return Ok((refunds, None));
         }
-        let decided = match self.refund(state, payment, &refunds).await {
+        let decided = match self.refund(payment, &refunds).await {
             Ok(decided) => decided,
             Err(StepError::Ledger(refusal)) => return Err(refusal),
             Err(StepError::Provider(error)) => match state.on_error(payment, error) {
@@ -162,15 +161,32 @@ impl Processor {
         Ok((self.store.propose::<Refunds>(None, command).await?, None))
     }
 
-    async fn refund(
-        &self,
-        state: &mut RetryState,
-        payment: &Payment,
-        refunds: &Refunds,
-    ) -> Result<RefundState, StepError> {
+    /// Gives up a refund on the word of staff, who have seen that the provider will not make it.
+    pub(super) async fn abandon_refund(&self, number: u16) -> Result<Progress, Refusal> {
+        let payment = self.store.payment(self.id).await?;
+        let refunds = self.store.refunds(&payment).await?;
+        let is_open =
+            refunds.is_some_and(|it| (it.number, it.state) == (number, RefundState::Processing));
+        if let Some(intent) = intent_of(&payment).filter(|_| is_open) {
+            let known =
+                self.call(|provider| provider.look_up_refund(intent, self.id, number)).await;
+            let refunded = match known.map_err(StepError::Provider)? {
+                Some(RefundState::Processing) => return Err(Code::RefundProcessing.into()),
+                Some(RefundState::Refunded) => true,
+                Some(RefundState::Refused) | None => false,
+            };
+            let command = Command::SettleRefund { payment: self.id, number, refunded };
+            self.store.propose::<Refunds>(None, command).await?;
+        }
+        Ok(Progress::done(payment))
+    }
+
+    async fn refund(&self, payment: &Payment, refunds: &Refunds) -> Result<RefundState, StepError> {
         let intent = intent_of(payment).ok_or(Refusal::from(Code::PaymentNotFound))?;
         let Refunds { number, minor, currency, .. } = *refunds;
-        let mut key = state.key(&format!("{}-refund-{number}", self.id));
+        // The key never changes, because the provider may still complete a refund to which it has
+        // responded with 500. It replays that response until it forgets the key, after a day.
+        let mut key = format!("{}-refund-{number}", self.id);
         if self.env.seeded_bugs.has(SeededBug::RefundWithoutLookUp) {
             key = format!("{key}-{}", self.env.rng.random());
         } else {
@@ -182,6 +198,6 @@ impl Processor {
         }
         self.ensure_payments_enabled()?;
         let new = NewRefund { intent, payment: self.id, number, key, minor, currency };
-        Ok(state.record_result(self.call(|provider| provider.refund(new)).await)?)
+        Ok(self.call(|provider| provider.refund(new)).await?)
     }
 }

@@ -249,20 +249,21 @@ impl Handlers {
                 self.payments.request(rpc.payment, message).await
             },
             RecordCash(rpc) => {
-                let idempotency = rpc.idempotency;
-                let message = |reply| payments::Message::RecordCash { idempotency, reply };
+                let (receiver, idempotency) = (rpc.receiver, rpc.idempotency);
+                let message =
+                    |reply| payments::Message::RecordCash { receiver, idempotency, reply };
                 self.payments.request(rpc.payment, message).await
             },
             SettleBill(rpc) => {
-                let minor = rpc.minor;
-                let idempotency = rpc.idempotency;
-                let message = |reply| payments::Message::Settle { minor, idempotency, reply };
+                let message = |reply| payments::Message::Settle { request: rpc.clone(), reply };
                 self.payments.request(rpc.payment, message).await
             },
             RefundPayment(rpc) => {
-                let minor = rpc.minor;
-                let idempotency = rpc.idempotency;
-                let message = |reply| payments::Message::Refund { minor, idempotency, reply };
+                let message = |reply| payments::Message::Refund { request: rpc.clone(), reply };
+                self.payments.request(rpc.payment, message).await
+            },
+            AbandonRefund(rpc) => {
+                let message = |reply| payments::Message::Abandon { number: rpc.number, reply };
                 self.payments.request(rpc.payment, message).await
             },
             GetBills(rpc) => self.payments.bills(rpc).await,

@@ -5,6 +5,7 @@ use domain::payments::daybook;
 use domain::payments::daybook::READ_MAX;
 use ledger::Reach;
 use proto::code::Refusal;
+use proto::machine::Level;
 use proto::record::daybook::{DaybookRows, Details, Line, Position, RowKind};
 use proto::record::{Booking, Key, Payment, Rider, Trip};
 use proto::rpc::{DriverAdjustments, GetStatement, ReadDaybook, Statement};
@@ -21,8 +22,12 @@ pub(crate) struct Reports {
     pub(crate) store: Arc<Store>,
 }
 
-/// Returns the key of the payment that a line is about. `None` if its booking had no trip.
+/// Returns the key of the payment that a line is about. `None` if its booking had no trip, and for
+/// a raise, whose row does not say which one it is.
 fn payment_key(line: &Line) -> Option<Key> {
+    if line.row.kind == RowKind::Raise {
+        return None;
+    }
     let id_of = if line.row.kind == RowKind::Tip { PaymentId::of_tip } else { PaymentId::of };
     line.row.ride.trip.map(|(trip, _)| Key::Payment(id_of(trip)))
 }
@@ -74,7 +79,7 @@ impl Reports {
                 before = Position { at, booking };
                 let row = codec::decode(value).map_err(malformed)?;
                 if daybook::matches(&filter, &row) {
-                    lines.push(Line { at, row, details: None, payment: None });
+                    lines.push(Line { at, row, details: None, payment: None, paid_by: None });
                 }
             }
             if rows.len() < count {
@@ -89,8 +94,11 @@ impl Reports {
     /// Adds what booking, rider and payment say now. They are in the partition of the row, which
     /// was read with a quorum, so this replica has them.
     async fn add_details(&self, slot: Slot, lines: &mut [Line]) -> Result<(), Refusal> {
+        // The ride of an adjustment is in another partition.
+        let lines = Vec::from_iter(lines.iter_mut().filter(|line| !line.row.kind.is_adjustment()));
+        let shows_method = (self.store.env.level)() >= Level::FOURTH;
         let mut keys = Vec::new();
-        for line in &*lines {
+        for line in &lines {
             keys.extend([Key::Booking(line.row.ride.booking), Key::Rider(line.row.ride.rider)]);
             keys.extend(payment_key(line));
             keys.extend(line.row.ride.trip.map(|(trip, _)| Key::Trip(trip)));
@@ -112,8 +120,11 @@ impl Reports {
                 destination_address: booking.destination.map(|place| place.address),
             });
             line.details = details.map(Box::new);
-            if let Some(key) = payment_key(line) {
-                line.payment = records.get::<Payment>(key)?.map(|payment| payment.state);
+            let payment = payment_key(line).map(|key| records.get::<Payment>(key));
+            if let Some(payment) = payment.transpose()?.flatten() {
+                line.payment = Some(payment.state);
+                let differs = payment.paid_by() != line.row.ride.collection;
+                line.paid_by = (differs && shows_method).then(|| payment.paid_by());
             }
         }
         Ok(())

@@ -1,24 +1,30 @@
 //! What a rider paid or a driver earned on each day. The partition reads the history, newest first,
-//! until it is past the first day. A reduction of a bill and a late tip count on the day of their
+//! until it is past the first day. A reduction, a raise and a late tip count on the day of their
 //! ride.
 
 use super::reports::Reports;
+use crate::store::{malformed, refusal};
 use domain::payments::totals::{DAYS_MAX, Totals};
 use domain::payments::{accounts, earnings};
 use domain::rides::booking::schedule::DESK_AHEAD_MAX_MS;
 use ledger::Reach;
 use proto::code::{Code, Refusal};
+use proto::record::daybook::Row;
 use proto::record::payments::{AdjustmentKind, DayTotal, PaymentState};
 use proto::record::people::party::Party;
 use proto::record::{Key, Payment, Trip};
 use proto::rpc::{DriverAdjustments, GetTotals};
-use proto::{DriverId, PaymentId, RiderId, Slot, TripId, WallMs};
-use std::collections::BTreeMap;
+use proto::{BookingId, DriverId, PaymentId, RiderId, Slot, TripId, WallMs, codec};
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::task::yield_now;
 
 /// Maximum number of pages in one response: 2,000 rides. A driver has some 20 on a day.
 const PAGES_PER_RESPONSE_MAX: usize = 40;
 /// Entries in a page.
 const PAGE_SIZE: u16 = 50;
+/// Maximum number of pages of the daybook in one response, and their size: 250,000 rows.
+const DAYBOOK_PAGES_MAX: usize = 500;
+const DAYBOOK_PAGE_SIZE: usize = 500;
 /// A booking from before the first day can end on that day, in milliseconds.
 const RIDE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -72,8 +78,7 @@ impl Reports {
         Err(too_many())
     }
 
-    /// Returns by how much reductions and late tips have changed a driver's earnings from each
-    /// trip, in minor units.
+    /// Returns by how much a driver's earnings from each trip have changed since, in minor units.
     async fn revisions_since(
         &self,
         driver: DriverId,
@@ -86,11 +91,14 @@ impl Reports {
             let page =
                 self.store.adjustments_of(request, Reach::Between(first, WallMs(u64::MAX))).await?;
             for past in &page {
-                if matches!(past.adjustment.kind, AdjustmentKind::Reduction | AdjustmentKind::Tip)
-                    && let Some(trip) = past.trip
-                {
+                use AdjustmentKind::{Raise, Reduction, Reversal, Tip, Withhold};
+                let Some(trip) = past.trip else { continue };
+                let change: &mut i64 = revisions.entry(trip).or_default();
+                if matches!(past.adjustment.kind, Reduction | Withhold | Tip | Raise) {
                     let (posting, _) = accounts::adjustment_posting(&past.adjustment);
-                    *revisions.entry(trip).or_default() += earnings::owed_by(posting);
+                    *change = change.saturating_add(earnings::owed_by(posting));
+                } else if past.adjustment.kind == Reversal {
+                    *change = i64::MIN; // Another region counts all of it.
                 }
             }
             match page.last() {
@@ -103,8 +111,9 @@ impl Reports {
         Err(too_many())
     }
 
-    /// Adds what some trips have cost their rider with the late tips, and what was refunded of
-    /// that. The barrier with which the bookings were read covers their trips and payments.
+    /// Adds what some trips have cost their rider with raises and late tips, and what was
+    /// refunded of that. The barrier with which the bookings were read covers their trips and
+    /// payments.
     async fn add_costs(
         &self,
         slot: Slot,
@@ -122,17 +131,17 @@ impl Reports {
                 && days.first().is_some_and(|first| *first <= at)
             {
                 billed.push((trip.id, earned, at));
-                keys.extend([PaymentId::of(trip.id), PaymentId::of_tip(trip.id)].map(Key::Payment));
+                keys.extend(PaymentId::all_of(trip.id).map(Key::Payment));
             }
         }
 
         let records = self.store.read_many(slot, keys).await?;
         let mut payments: Vec<Payment> = Vec::new();
         for (trip, ..) in &billed {
-            if let Some(fare) = records.get(Key::Payment(PaymentId::of(*trip)))? {
-                let tip = records.get::<Payment>(Key::Payment(PaymentId::of_tip(*trip)))?;
-                payments.push(fare);
-                payments.extend(tip.filter(|tip| tip.state == PaymentState::Paid));
+            for id in PaymentId::all_of(*trip) {
+                let payment = records.get::<Payment>(Key::Payment(id))?;
+                payments
+                    .extend(payment.filter(|it| id.is_bill() || it.state == PaymentState::Paid));
             }
         }
         let refunds = self.store.read_refunds(slot, &payments).await?;
@@ -162,7 +171,7 @@ impl Reports {
         // the database has nothing of these days, it has no booking that counts.
         let reach = Reach::Between(first, end);
         let mut before = None;
-        let mut is_complete = false;
+        let mut is_past_days = false;
         for _ in 0..PAGES_PER_RESPONSE_MAX {
             let page = self.store.bookings_of(rider, before, PAGE_SIZE, reach).await?;
             // A ride may have been booked long before it began.
@@ -181,14 +190,48 @@ impl Reports {
                 }
                 Some(_) | None => return Ok(()),
             }
-            is_complete =
+            is_past_days =
                 page.last().is_some_and(|last| last.created_at.plus_ms(RIDE_MAX_MS) < first);
         }
-        // A rider with thousands of earlier bookings does not lose their totals for that.
-        if is_complete { Ok(()) } else { Err(too_many()) }
+        let Some(before) = before.filter(|_| is_past_days) else { return Err(too_many()) };
+        let trips = self.trips_booked_before(rider, before, first).await?;
+        self.add_costs(rider.slot(), trips, days, totals).await
+    }
+
+    /// Returns the trips since `first` of bookings that are older than `before`. A hotel can have
+    /// booked one of them a year ago, so the daybook of these days is the shorter list.
+    async fn trips_booked_before(
+        &self,
+        rider: RiderId,
+        before: BookingId,
+        first: WallMs,
+    ) -> Result<Vec<Key>, Refusal> {
+        let partitions = &self.store.partitions;
+        let (ledger, group) = (partitions.ledger(), partitions.group(rider.slot()));
+        let reach = Reach::Between(first, WallMs(u64::MAX));
+        let mut trips = BTreeSet::new();
+        let mut end = None;
+        for _ in 0..DAYBOOK_PAGES_MAX {
+            let page = ledger.page(group, Key::daybook_prefix(), end, DAYBOOK_PAGE_SIZE, reach);
+            let page = page.await.map_err(refusal)?;
+            let mut is_last = page.len() < DAYBOOK_PAGE_SIZE;
+            for (key, value) in &page {
+                is_last |= Key::from_bytes(key).map_err(malformed)?.time() < Some(first);
+                let Row { ride, .. } = codec::decode(value).map_err(malformed)?;
+                if ride.rider == rider && ride.booking < before {
+                    trips.extend(ride.trip.map(|(trip, _)| Key::Trip(trip)));
+                }
+            }
+            if is_last {
+                return Ok(trips.into_iter().collect());
+            }
+            end = page.last().map(|(key, _)| key.clone());
+            yield_now().await;
+        }
+        Err(too_many())
     }
 }
 
 fn too_many() -> Refusal {
-    Refusal::new(Code::TooLarge, "these days have more than 2,000 rides; request fewer days")
+    Refusal::new(Code::TooLarge, "these days have too many rides; request fewer days")
 }

@@ -113,6 +113,7 @@ impl World {
                 let fakes = fakes.clone();
                 move || *fakes.archive_lost_at.lock()
             }),
+            level: Arc::new(|| proto::machine::Level::KNOWN),
             serves: Arc::new(|_| true),
             fencing: fakes.clone(),
             figures: Arc::new(Default::default),

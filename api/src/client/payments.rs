@@ -4,8 +4,9 @@ use super::Client;
 use super::call::{Call, Party, Request};
 use crate::url_path;
 use crate::{
-    Accounts, CardSetup, DriverBalances, Empty, NewAdjustment, NewRefund, NewSettlement, NewSplit,
-    NewTip, Payment, Refund, Rider, RiderBalances, SavedCard, Split, Wallet, WalletChange,
+    Accounts, CardSetup, DriverBalances, Empty, NewAdjustment, NewCashPayment, NewRaise, NewRefund,
+    NewSettlement, NewSplit, NewTip, Payment, Refund, Rider, RiderBalances, SavedCard, Split,
+    Wallet, WalletChange,
 };
 use proto::ids::{DriverId, PaymentId, RiderId, TripId};
 
@@ -66,9 +67,14 @@ impl Client {
         let request = Request::change(url_path!("/v1/payments/{}/write-off", payment), &Empty {});
         self.call(request.of(payment.slot()))
     }
-    /// Records that the office has received an unpaid amount in cash, for staff.
-    pub fn record_cash(&self, payment: PaymentId) -> Call<'_, Payment> {
-        let request = Request::change(url_path!("/v1/payments/{}/cash", payment), &Empty {});
+    /// Asks the payer of a paid bill to pay more, for staff. Returns the raise's own payment.
+    pub fn raise_bill(&self, payment: PaymentId, raise: &NewRaise) -> Call<'_, Payment> {
+        let request = Request::change(url_path!("/v1/payments/{}/raises", payment), raise);
+        self.call(request.of(payment.slot()))
+    }
+    /// Records that an unpaid amount was paid in cash, for staff.
+    pub fn record_cash(&self, payment: PaymentId, cash: &NewCashPayment) -> Call<'_, Payment> {
+        let request = Request::change(url_path!("/v1/payments/{}/cash", payment), cash);
         self.call(request.of(payment.slot()))
     }
     /// Changes what a driver is owed, for an operator.

@@ -52,6 +52,13 @@ pub struct LinkedBill {
     pub tip_minor: u64,
     /// True if the bill is the fee for a cancellation or a no-show.
     pub is_fee: bool,
+    /// The tax in `total_minor`.
+    #[serde(default)]
+    pub tax_minor: u64,
+    /// If the link is for a raise of a paid bill, why the office asks for it. The amounts are then
+    /// those of the raise alone, and nothing is charged unless the payer accepts it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raise_reason: Option<String>,
     /// The firm that sends the bill, if the city names one.
     pub seller: Option<Seller>,
 }

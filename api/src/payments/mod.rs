@@ -37,8 +37,8 @@ api_enum! {
     }
 }
 
-/// The payment of a trip's bill, or of a tip after the ride. All amounts are in minor units of the
-/// currency.
+/// The payment of a trip's bill, of a raise of that bill, or of a tip after the ride. All amounts
+/// are in minor units of the currency.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Payment {
     /// The payment.
@@ -59,7 +59,13 @@ pub struct Payment {
     /// True for a tip that was added after the ride.
     #[serde(default)]
     pub tip: bool,
-    /// How the rider pays: `CARD`, `WALLET`, `CASH`, `TERMINAL` or `ACCOUNT`.
+    /// True for a raise of the trip's bill. It is `WAITING` until its payer accepts it.
+    #[serde(default)]
+    pub raise: bool,
+    /// Why the office has raised the bill.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raise_reason: Option<String>,
+    /// How the rider pays, or has paid: `CARD`, `WALLET`, `CASH`, `TERMINAL` or `ACCOUNT`.
     #[serde(default)]
     pub payment_method: String,
     /// The status.
@@ -92,6 +98,13 @@ pub struct Payment {
     /// What the rider's bank has taken back, in disputes that are open or lost.
     #[serde(default)]
     pub disputed_minor: u64,
+    /// The tax in what the rider pays after refunds and disputes. A payment of release 0.3.0 lacks
+    /// it until its first correction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tax_minor: Option<u64>,
+    /// The number of the refund that the payment service has yet to decide.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processing_refund: Option<u16>,
     /// The currency (ISO 4217).
     pub currency: String,
     /// The card of the last attempt. `null` if the rider had none, or has paid in cash.
@@ -128,9 +141,66 @@ pub struct NewObjection {
 pub struct NewSettlement {
     /// What the payer is to pay, in minor units: from 0 to the payment's `total_minor`.
     pub amount_minor: u64,
+    /// The part of the reduction that removes tolls and other extras. It comes off the driver's
+    /// part alone, because extras carry neither tax nor commission.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extras_minor: Option<u64>,
     /// Why, for the log.
     #[serde(default)]
     pub reason: Line,
+}
+
+/// The office's request that a payer pays more for a ride.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewRaise {
+    /// What the payer is to pay on top, tax included, in minor units.
+    #[schema(minimum = 1)]
+    pub amount_minor: u32,
+    /// The part of it that is for tolls and other extras, which go to the driver as a whole.
+    #[serde(default)]
+    pub extras_minor: u32,
+    /// Why. The payer reads it.
+    pub reason: Line,
+}
+
+/// A raise of a bill, as its receipt shows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Raise {
+    /// The raise's own payment.
+    #[serde(with = "text")]
+    pub payment_id: PaymentId,
+    /// The amount, tax included, in minor units.
+    pub amount_minor: u64,
+    /// What the rider has got back of it. Drivers get 0.
+    pub refunded_minor: u64,
+    /// The tax in what is left.
+    pub tax_minor: u64,
+    /// Why the office has raised the bill. Drivers do not get it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The status of that payment.
+    pub status: PaymentStatus,
+}
+
+api_enum! {
+    /// Who has received cash.
+    #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+    pub enum CashReceiver {
+        /// The office has it, and owes the driver their part.
+        Office,
+        /// The driver has it, and owes the firm the tax and the commission.
+        Driver,
+    }
+}
+
+/// The report that an unpaid amount was paid in cash.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewCashPayment {
+    /// Who has the money; `OFFICE` by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub received_by: Option<CashReceiver>,
 }
 
 /// A tip after the ride.
@@ -238,9 +308,20 @@ pub struct NewRefund {
     /// The amount, at most what was paid and not yet refunded. Everything if it is missing.
     #[serde(default)]
     pub amount_minor: Option<u64>,
+    /// The part of it that is for tolls and other extras, and so takes back no tax.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extras_minor: Option<u64>,
     /// Why, for the log.
     #[serde(default)]
     pub reason: Line,
+}
+
+/// The refund to give up.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AbandonedRefund {
+    /// Its number, which is the payment's `processing_refund`.
+    pub refund: u16,
 }
 
 /// A refund.
@@ -397,6 +478,14 @@ api_enum! {
         Reduction,
         /// A tip after the ride was collected: the balance rises. Only the cluster posts this.
         Tip,
+        /// A raise was collected: the balance rises. Only the cluster posts this.
+        Raise,
+        /// The driver has got the cash for an unpaid bill: the balance falls. Only the cluster
+        /// posts this.
+        CashKept,
+        /// Another region has billed a cash ride too, so the driver owes its tax and commission
+        /// only there: the balance rises. Only the cluster posts this.
+        Reversal,
     }
 }
 
@@ -411,13 +500,13 @@ pub struct Adjustment {
     pub amount_minor: u64,
     /// The currency (ISO 4217).
     pub currency: String,
-    /// The trip, for `RELEASE`, `WITHHOLD`, `REDUCTION` and `TIP`.
+    /// The trip, if it is about one.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub trip_id: Option<TripId>,
     /// When it was made, in milliseconds since 1970.
     pub at_ms: u64,
-    /// Who made it: the subject of their token. Drivers do not get it, and a `REDUCTION` or `TIP`
-    /// has none.
+    /// Who made it: the subject of their token. Drivers do not get it. It is absent if the cluster
+    /// has posted it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
     /// Why; may be empty.
@@ -465,7 +554,8 @@ pub struct PartitionAccounts {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AccountSum {
     /// The account: `receivable`, `transfers`, `revenue`, `tax`, `drivers`, `provider`, `losses`,
-    /// `corrections`, `payouts` or `held`.
+    /// `corrections`, `payouts`, `held`, `invoiced`, `wallets`, `funding`, `terminals` or
+    /// `regions`.
     pub account: String,
     /// The currency (ISO 4217).
     pub currency: String,

@@ -29,7 +29,7 @@ pub struct Seller {
 }
 
 api_enum! {
-    /// How a booking has ended, or what has changed its price afterwards.
+    /// How a booking has ended, or what has changed its price or a driver's earnings afterwards.
     #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
     pub enum DaybookOutcome {
         /// The ride was completed.
@@ -51,11 +51,25 @@ api_enum! {
         Correction,
         /// A tip after the ride was collected.
         Tip,
+        /// A raise of the bill was collected.
+        Raise,
+        /// An unpaid bill was paid in cash. Its ride has the amounts, so this row has only
+        /// `cash_minor`.
+        CashPayment,
+        /// Staff have credited a driver.
+        Credit,
+        /// Staff have debited a driver, such as for rent or after a refund.
+        Debit,
+        /// Staff have withheld the earnings of a ride.
+        Withhold,
+        /// Held earnings have fallen, because the office has reduced their bill.
+        Reduction,
     }
 }
 
 /// A row of the daybook. Its amounts are in minor units, and never change. For a ride,
-/// `total_minor` is the sum of `tax_minor`, `platform_minor` and `driver_minor`.
+/// `total_minor` is the sum of `tax_minor`, `platform_minor` and `driver_minor`. In any other row,
+/// the amounts are changes, and the firm bears the difference.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DaybookRow {
     /// When the row was written, in milliseconds since 1970. For a ride, that is a moment after its
@@ -63,18 +77,19 @@ pub struct DaybookRow {
     pub at_ms: u64,
     /// What the row records.
     pub outcome: DaybookOutcome,
-    /// The booking.
-    #[serde(with = "text")]
-    pub booking_id: BookingId,
+    /// The booking. `CREDIT`, `DEBIT`, `WITHHOLD` and `REDUCTION` concern only a driver, so they
+    /// lack it, its time and its rider.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub booking_id: Option<BookingId>,
     /// When it was made, in milliseconds since 1970.
-    #[serde(default)]
-    pub booked_at_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub booked_at_ms: Option<u64>,
     /// Its last trip. Absent if it never had a driver.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub trip_id: Option<TripId>,
     /// The rider, who pays.
-    #[serde(with = "text")]
-    pub rider_id: RiderId,
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub rider_id: Option<RiderId>,
     /// The driver of the trip.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub driver_id: Option<DriverId>,
@@ -82,8 +97,15 @@ pub struct DaybookRow {
     #[serde(with = "text")]
     pub vehicle_type: VehicleType,
     /// How the rider pays: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `TERMINAL`, or `EXTERNAL` if others
-    /// collect the fare.
-    pub payment_method: String,
+    /// collect the fare. Absent for `CREDIT` and `DEBIT`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payment_method: Option<String>,
+    /// How a bill that was unpaid at first was paid in the end, if that differs: `CARD` or `CASH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paid_by: Option<String>,
+    /// True if the driver has cancelled the trip. A no-show does not count.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cancelled_by_driver: bool,
     /// For `CASH`: true if the driver got the fare, false if the rider did not pay them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cash_paid: Option<bool>,
@@ -102,10 +124,16 @@ pub struct DaybookRow {
     pub tax_minor: i64,
     /// The platform's commission.
     pub platform_minor: i64,
-    /// The driver's part, with extras and tip. It is negative if the office has reduced a bill.
+    /// The driver's part, with extras and tip.
     pub driver_minor: i64,
     /// The tip.
     pub tip_minor: i64,
+    /// The cash that the driver or the office has received.
+    #[serde(default)]
+    pub cash_minor: i64,
+    /// The office's part of that.
+    #[serde(default)]
+    pub office_cash_minor: i64,
     /// The status of the ride's payment now, or that of the tip's in a `TIP` row. Absent if it has
     /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -137,7 +165,7 @@ pub struct DaybookRow {
     /// The car's plate at that time. It and both licences are absent after the driver's erasure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plate: Option<String>,
-    /// The number of the driver's licence now. No ride stores it, so that an erasure removes it.
+    /// The number of the driver's licence at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver_licence_number: Option<String>,
     /// The number of the car's licence at that time.
@@ -185,6 +213,9 @@ pub struct DaybookTotal {
     pub completed: u32,
     /// The number of cancellations and no-shows.
     pub cancelled: u32,
+    /// The number of trips that their drivers have cancelled, whether or not another car came.
+    #[serde(default)]
+    pub cancelled_by_driver: u32,
     /// The number of bookings that found no driver.
     pub expired: u32,
     /// The billed distance.
@@ -200,18 +231,25 @@ pub struct DaybookTotal {
     pub arrivals: u64,
     /// What riders pay, tax included, less refunds, reductions and write-offs.
     pub total_minor: i64,
-    /// The tax of the rides.
+    /// The tax in that amount.
     pub tax_minor: i64,
-    /// The platform's commission.
+    /// The platform's commission in it.
     pub platform_minor: i64,
-    /// The drivers' part, with extras and tips, less their share of reductions.
+    /// What drivers have earned, with extras, tips and `adjustments_minor`.
     pub driver_minor: i64,
     /// The tips.
     pub tip_minor: i64,
-    /// Refunds, write-offs, disputes and the firm's share of reductions, as a negative amount.
+    /// What staff have credited to drivers, less what they have debited or withheld.
+    #[serde(default)]
+    pub adjustments_minor: i64,
+    /// What the firm gains or bears beside its commission. It is negative for the drivers' part of
+    /// refunded or unpaid fares and for credits, and positive for debits.
     pub corrections_minor: i64,
-    /// What drivers have collected in cash.
+    /// What drivers and the office have collected in cash.
     pub cash_minor: i64,
+    /// The office's part of that.
+    #[serde(default)]
+    pub office_cash_minor: i64,
 }
 
 /// The totals of some days, or of one page of their rows.
@@ -254,6 +292,12 @@ api_enum! {
         Reduction,
         /// A tip after the ride was collected.
         Tip,
+        /// A raise of a ride's bill was collected.
+        Raise,
+        /// The driver has got the cash for a bill that was unpaid.
+        CashKept,
+        /// Another region has billed a cash ride too, so its tax and commission are owed there.
+        Reversal,
     }
 }
 

@@ -27,8 +27,8 @@ pub struct CurrencyTotal {
     /// Number of rides that ended on that day. Cancellations with a fee count too.
     pub rides: u32,
     /// What the rider owed for them, or the driver earned with them, in minor units. It includes
-    /// the tips that were collected afterwards, and a bill that the office has reduced counts with
-    /// its reduced amount.
+    /// the tips and raises that were collected afterwards, and a bill that the office has reduced
+    /// counts with its reduced amount.
     pub total_minor: u64,
     /// What the rider has got back of that amount. It is 0 for drivers.
     #[serde(default)]

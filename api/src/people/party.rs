@@ -162,7 +162,7 @@ pub struct Rider {
     /// The bills that are being charged or have failed, oldest first. Tips are not among them.
     #[serde(default, with = "text::list")]
     pub unpaid_payment_ids: Vec<PaymentId>,
-    /// The bills that wait for the rider to pay or object, or for the office, oldest first.
+    /// The bills and raises that wait for the rider or for the office, oldest first.
     #[serde(default, with = "text::list")]
     pub waiting_payment_ids: Vec<PaymentId>,
     /// How much is charged automatically in a UTC day beyond the prices that the rider has

@@ -4,7 +4,7 @@ use super::itinerary::Itinerary;
 use crate::BackupOrders;
 use crate::delivery::Delivery;
 use crate::input::{Line, PinCode, ProofReference};
-use crate::payments::{LateTip, PaymentStatus, ReviewReason};
+use crate::payments::{LateTip, PaymentStatus, Raise, ReviewReason};
 use crate::people::party::{Initiator, Vehicle};
 use crate::place::{LastPosition, LatLng, Place};
 use crate::route::TripStop;
@@ -581,17 +581,25 @@ pub struct Receipt {
     /// The amount that the rider pays, in minor units: the total of the bill, or else
     /// `settled_minor`.
     pub total_minor: u64,
-    /// The amount to which the office has reduced the bill, or `null` if it has not. The driver's
-    /// share falls with it, while `fare` and `platform_fee_minor` stay as billed.
+    /// The amount to which the office has reduced the bill, or `null` if it has not. The tax and
+    /// both shares fall with it, while `fare` stays as billed.
     #[serde(default)]
     pub settled_minor: Option<u64>,
     /// The tip that was added after the ride, or `null`. No other amount includes it. Drivers see
     /// it once it is paid.
     #[serde(default)]
     pub late_tip: Option<LateTip>,
-    /// What the rider has got back of that amount, in minor units. Drivers get 0.
+    /// The raises of the bill that were not withdrawn. No other amount includes them. Drivers see
+    /// one once it is paid.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub raises: Vec<Raise>,
+    /// What the rider has got back of `total_minor`, in minor units. Drivers get 0.
     #[serde(default)]
     pub refunded_minor: u64,
+    /// The tax in what the rider pays in the end, in minor units. Refunds, disputes and a write-off
+    /// lower it, but not for the driver, who does not learn of them.
+    #[serde(default)]
+    pub tax_minor: u64,
     /// The platform's share, in minor units. Riders do not see it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub platform_fee_minor: Option<u64>,
@@ -600,7 +608,7 @@ pub struct Receipt {
     pub driver_minor: Option<u64>,
     /// The currency.
     pub currency: String,
-    /// How the rider pays: `CARD` or `CASH`. Absent if they pay outside this cluster.
+    /// How the rider pays, or has paid in the end. Absent if they pay outside this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_method: Option<String>,
     /// The status of the payment. Drivers see `PROCESSING` until the rider's card was charged.
@@ -609,7 +617,7 @@ pub struct Receipt {
     /// the cash.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub payment_id: Option<PaymentId>,
-    /// The firm that has sold the ride, as the city names it now. Absent if it names none.
+    /// The firm that has sold the ride, as the city named it then. Absent if it names none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seller: Option<crate::Seller>,
     /// The tax rate in basis points: 600 is 6 %.

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | has a ban | the office |
 //! | has a card, and they enter the first name and its last four digits | that record |
-//! | is a recent caller's, without a login, a card or a wallet | that record |
+//! | is a recent caller's, without a login, a card, a wallet or an unpaid bill | that record |
 //! | has a card, and they do not say that they are new | another try |
 //! | is in use, or has a debt | the office, which can invite them |
 //! | is none of these | a new record |
@@ -211,6 +211,8 @@ impl Record<'_> {
         !was_invited(self.logins)
             && self.rider.card.is_none()
             && !self.has_wallet()
+            // A bill would show its ride.
+            && self.rider.unpaid.is_empty()
             && self.was_used_recently(now)
     }
 

@@ -5,12 +5,15 @@
 use super::rides::{Assign, CancelBooking, StepTrip};
 use super::{Effects, Machine};
 use crate::matching::queue;
-use crate::payments::{payment, split, wallet};
+use crate::payments::payment::{self, Settlement};
+use crate::payments::raise::Raise;
+use crate::payments::{split, wallet};
 use crate::people::strikes::{self, Penalty};
 use crate::people::{profile, rating};
 use crate::rides::booking::{self, reassign, transfer};
 use crate::rides::{driver, rider, street};
 use proto::record::command::{CarLocation, Command, Entity, Outcome};
+use proto::record::daybook::Amounts;
 use proto::record::people::notes::Note;
 use proto::record::people::party::Party;
 use proto::record::{Key, Queue};
@@ -175,8 +178,12 @@ impl Machine {
                             )
                         },
                     );
+                let keeps_licences = effects.rules.keeps_former_licences;
                 let changed = self.update_driver(at, driver, effects, |driver, events| {
-                    profile::change_driver(driver, changes, by, at, events)
+                    let licence = driver.profile.licence.clone().filter(|_| keeps_licences);
+                    profile::change_driver(driver, changes, by, at, events)?;
+                    profile::keep_former_licence(driver, licence, at);
+                    Ok(())
                 })?;
                 if loses_phone {
                     self.revoke_old_phone(at, Party::Driver(driver), effects)?;
@@ -245,17 +252,37 @@ impl Machine {
                 })
             }
             Command::PayAgain { payment, cancelled } => {
-                self.update_payment(payment, effects, |payment, card| {
-                    payment::pay_again(payment, card, cancelled.as_deref(), at)
-                })
+                self.pay_again(at, payment, cancelled.as_deref(), effects)
             }
             Command::WriteOff { payment, intent } => {
+                self.write_off(at, payment, intent.as_deref(), effects)
+            }
+            Command::SettleBill { payment, minor, intent, extras_minor } => {
+                let settlement = Settlement { minor, extras_minor: extras_minor.unwrap_or(0) };
+                self.settle_bill(at, payment, settlement, intent.as_deref(), effects)
+            }
+            Command::SetBreakdown { payment, billed } => {
                 self.update_payment(payment, effects, |payment, _| {
-                    payment::write_off(payment, intent.as_deref(), at)
+                    payment::set_breakdown(payment, billed);
+                    Ok(())
                 })
             }
-            Command::SettleBill { payment, minor, intent } => {
-                self.settle_bill(at, payment, minor, intent.as_deref(), effects)
+            Command::RaiseBill { payment, minor, breakdown, reason } => {
+                self.raise_bill(at, &payment, Raise { minor, breakdown, reason }, effects)
+            }
+            Command::DecideSharedBill { payment, billed_in } => {
+                self.decide_shared_bill(at, payment, billed_in, effects)
+            }
+            Command::DebitWallet { rider, trip, minor, currency } => {
+                self.update_wallet(at, rider, effects, |rider| {
+                    Ok(wallet::bill_elsewhere(rider, trip, minor, currency, at))
+                })
+            }
+            Command::RecordDebit { payment, result } => {
+                self.record_debit(at, payment, result, effects)
+            }
+            Command::StoreDormantRides { rider, from, rides } => {
+                self.store_dormant_rides(rider, from, rides)
             }
             Command::ObjectToBill { payment, reason } => {
                 let rules = effects.rules;
@@ -273,16 +300,15 @@ impl Machine {
             Command::AddTip { payment, fare, minor } => {
                 self.add_tip(at, &payment, *fare, minor, effects)
             }
-            Command::RecordCash { payment, intent } => {
-                self.update_payment(payment, effects, |payment, _| {
-                    payment::record_cash(payment, intent.as_deref(), at)
-                })
+            Command::RecordCash { payment, intent, receiver } => {
+                let receiver = receiver.unwrap_or_default();
+                self.record_cash(at, payment, intent.as_deref(), receiver, effects)
             }
-            Command::StartRefund { payment, minor } => {
-                self.start_refund(at, &payment, minor, effects)
+            Command::StartRefund { payment, minor, extras_minor } => {
+                self.start_refund(at, &payment, minor, extras_minor, effects)
             }
             Command::SettleRefund { payment, number, refunded } => {
-                self.settle_refund(at, payment, number, refunded, effects)
+                self.settle_refund(at, payment, number, refunded, Amounts::default(), effects)
             }
             Command::CorrectRefunds { known, returned } => {
                 self.correct_refunds(at, known, returned, effects)

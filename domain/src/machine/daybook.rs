@@ -39,6 +39,9 @@ impl Machine {
             if effects.rules.stores_licensing_in_rows {
                 row.licensing = Some(Box::new(daybook::licensing(booking, trip)));
             }
+            if effects.rules.lists_all_money && trip.is_some_and(daybook::is_cancelled_by_driver) {
+                row.is_cancelled_by_driver = Some(true);
+            }
             effects.append_daybook_row(at, &row);
         }
     }

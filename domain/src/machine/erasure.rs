@@ -80,6 +80,7 @@ impl Machine {
             Party::Rider(id) => {
                 self.riders.remove(&id);
                 self.erase_rides(id, effects);
+                self.erase_dormant_rides(id);
             }
             Party::Driver(id) => drop(self.drivers.remove(&id)),
         }

@@ -5,7 +5,7 @@ use crate::payments::payment;
 use crate::rides::booking::{self, reassign, schedule};
 use crate::rides::itinerary;
 use crate::seeded_bugs::SeededBug;
-use proto::record::payments::{Account, UNPAID_MAX};
+use proto::record::payments::{Account, PaymentState, UNPAID_MAX};
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::itinerary::Action;
 use proto::record::{BookingState, Driver, TripState};
@@ -124,7 +124,12 @@ impl Machine {
         for payment in self.payments.values() {
             assert!(!payment.state.is_settled(), "{payment:?} has not left the state");
             assert!(payment.total_minor <= payment.billed_minor, "{payment:?} is above its bill");
-            if !payment.id.is_tip() {
+            let is_shared = self.shared_bills.contains_key(&payment.id);
+            assert!(
+                is_shared || payment.state != PaymentState::AwaitsRegion,
+                "{payment:?} is stuck"
+            );
+            if payment.id.is_bill() {
                 let minor = i64::try_from(payment.total_minor).unwrap_or(i64::MAX);
                 *owed.entry((payment.id.slot(), payment.currency)).or_default() += minor;
             }

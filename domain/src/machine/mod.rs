@@ -12,6 +12,8 @@
 mod commands;
 mod correction;
 mod daybook;
+mod dormant_rides;
+mod earnings;
 mod edits;
 mod erasure;
 mod events;
@@ -25,9 +27,11 @@ mod people;
 mod phone_backup;
 mod pickups;
 mod pricing;
+mod refunds;
 mod regions;
 mod riders;
 mod rides;
+mod shared_bills;
 mod stored;
 mod table;
 mod tag_index;
@@ -61,16 +65,17 @@ use proto::record::events::sink::Cursors;
 use proto::record::logins::{Logins, Person};
 use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use proto::record::notifications::Contacts;
-use proto::record::payments::{Accounts, PaymentState, RefundState};
+use proto::record::payments::{Accounts, PaymentState, RefundState, SharedBill};
 use proto::record::people::notes::Notes;
 use proto::record::people::party::{Party, Tombstone};
 use proto::record::pricing::surge::SurgeTable;
-use proto::record::regions::{CopyCursors, PersonCopy, Stamps};
+use proto::record::regions::{CopyCursors, DormantRides, PersonCopy, Stamps};
 use proto::record::rides::trail::TrailPiece;
 use proto::record::{Booking, CityId, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
 use proto::time::LogTime;
 use proto::{
-    BookingId, Code, DriverId, PaymentId, RiderId, Slot, Tenancy, TripId, WallMs, ZoneId, codec,
+    BookingId, Code, DriverId, PaymentId, RegionId, RiderId, Slot, Tenancy, TripId, WallMs, ZoneId,
+    codec,
 };
 use std::collections::BTreeSet;
 use std::iter;
@@ -90,6 +95,9 @@ pub struct Machine {
     /// The payments that are neither paid nor written off.
     payments: Tracked<PaymentId, Payment>,
     refunds: Tracked<PaymentId, Refunds>,
+    shared_bills: Tracked<PaymentId, SharedBill>,
+    /// The rides for later that other regions have, by their rider and that region.
+    dormant: Tracked<(RiderId, RegionId), DormantRides>,
     /// The accounts of each slot in use.
     accounts: Tracked<Slot, Accounts>,
     /// The parties that can be reached by mail or push, or have named people for an emergency.
@@ -213,13 +221,18 @@ impl Machine {
         if let Some(before) = before {
             self.stamp(at, before, effects);
         }
+        if outcome.is_ok() && effects.rules.copies_rides_for_later {
+            self.feed_rides_for_later(effects);
+        }
         // A party that does not exist has no table. The refusal of an unauthorized caller is not
         // stored in another party's table, so that only the party itself can fill it. After
-        // `RETRY`, the same key is executed again. The same holds for a closed city and an old app,
-        // because the city can open and the app can be updated.
+        // `RETRY`, the same key is executed again. The same holds for a closed city, an old app
+        // and a silent region, because each of them can change.
         let stranger = matches!(outcome, Err(Code::Unauthorized | Code::UnauthorizedDriver));
-        let is_temporary =
-            matches!(outcome, Err(Code::Retry | Code::CityClosed | Code::UpdateRequired));
+        let is_temporary = matches!(
+            outcome,
+            Err(Code::Retry | Code::CityClosed | Code::UpdateRequired | Code::AwaitsRegion)
+        );
         let is_final = !stranger && !is_temporary;
         let keeps = |party: Party| self.exists(party) && is_final;
         if let Some((keyed, party)) = keyed.filter(|(_, party)| keeps(*party)) {
@@ -243,6 +256,8 @@ impl Machine {
             travel_times,
             payments,
             refunds,
+            shared_bills,
+            dormant,
             accounts,
             contacts,
             notes,
@@ -283,6 +298,8 @@ impl Machine {
         travel_times.drain_into(&mut new, Key::TravelTimes);
         payments.drain_into(&mut new, Key::Payment);
         refunds.drain_into(&mut new, Key::Refunds);
+        shared_bills.drain_into(&mut new, Key::SharedBill);
+        dormant.drain_into(&mut new, |(rider, from)| Key::DormantRides(rider, from));
         accounts.drain_into(&mut new, Key::Accounts);
         cursors.drain_into(&mut new, Key::Cursors);
         trails.drain_into(&mut new, |(trip, since)| Key::TripTrail(trip, since));
@@ -311,6 +328,7 @@ impl Machine {
                 self.forget_stamps(Person::Party(party), effects);
             }
         }
+        self.expire_dormant_rides(trusted);
         self.archive_expired(trusted, usize::MAX, effects);
     }
 

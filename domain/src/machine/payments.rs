@@ -1,29 +1,27 @@
-//! Payments, refunds and accounts. The entry that changes one of them also changes what belongs to
-//! it: the rider's debts, and the accounts of the slot.
+//! Payments and accounts. The entry that changes a payment also changes what belongs to it: the
+//! rider's debts, the accounts of the slot, and the daybook.
 
 use super::{Archived, Effects, Machine};
 use crate::payments::accounts::{self, Posting};
-use crate::payments::wallet::{self, Movement};
-use crate::payments::{daybook, earnings, payment, tip};
+use crate::payments::bill::{self, Price};
+use crate::payments::payment::Settlement;
+use crate::payments::raise::{self, Raise};
+use crate::payments::{daybook, payment, tip, wallet};
 use crate::people::erasure::anonymous_payment;
 use crate::pricing::collect::{self, Action};
-use crate::rides::driver;
+use crate::pricing::fare;
+use crate::replay::{self, Rules};
 use crate::seeded_bugs::SeededBug;
-use proto::record::BanReason;
 use proto::record::command::{Entity, Outcome};
-use proto::record::daybook::RowKind;
+use proto::record::daybook::{Amounts, RowKind};
 use proto::record::events::event::EventKind;
 use proto::record::payments::{
-    Account, Adjustment, BalanceChange, Card, Collection, Earning, HOLDS_MAX, PastAdjustment,
-    PaymentState, Returned, Ride, Signature,
+    Account, Card, CashReceiver, Collection, Earning, EarningKind, PaymentState,
 };
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::{Currency, Fare};
-use proto::record::rides::driver::Kyc;
-use proto::record::rides::trip::Earned;
-use proto::record::wallet::Cause;
-use proto::record::{Ban, BookingState, Driver, Key, Payment, Refunds, Trip};
-use proto::{Code, DriverId, PaymentId, Slot, TripId, WallMs, codec};
+use proto::record::{BookingState, Key, Payment, Trip};
+use proto::{Code, PaymentId, Slot, TripId, WallMs, codec};
 
 impl Machine {
     /// Decides about the bill of a trip that has just ended, marks the trip, and counts the bill
@@ -45,6 +43,27 @@ impl Machine {
         Some(if is_checked { decision.action } else { Action::ChargeNow })
     }
 
+    /// Completes the bill of a trip that has just been cancelled, and decides about its fee.
+    pub(super) fn decide_fee(&mut self, at: WallMs, id: TripId, rules: Rules) -> Option<Action> {
+        let trip = self.trips.edit(&id)?;
+        if let Some(bill) = trip.bill.as_mut().filter(|_| rules.taxes_fees) {
+            fare::add_fee_tax(bill, &trip.quote.tariff);
+        }
+        // The driver will not meet the rider, and so collects no cash.
+        if trip.collection == Collection::CASH_DUE {
+            let had_card = self.bookings.get(&trip.booking).is_some_and(|it| it.card.is_some());
+            let has_card = self.riders.get(&trip.rider).is_some_and(|it| it.card.is_some());
+            if !rules.keeps_cancelled_rides_in_cash || trip.bill.is_some() && (had_card || has_card)
+            {
+                trip.collection = Collection::Card;
+            } else if trip.bill.is_some() {
+                trip.collection = Collection::NOT_PAID;
+                return Some(Action::ReferToOffice);
+            }
+        }
+        self.decide_collection(at, id)
+    }
+
     /// Decides about a fare that the driver has reported as unpaid. It becomes a debt only if a
     /// card would have been charged at once, because the rider cannot book while they have a debt.
     pub(super) fn check_unpaid_cash(&mut self, at: WallMs, id: TripId) -> Option<Action> {
@@ -62,15 +81,15 @@ impl Machine {
         &mut self,
         at: WallMs,
         id: PaymentId,
-        minor: u64,
+        settlement: Settlement,
         intent: Option<&str>,
         effects: &mut Effects,
     ) -> Outcome {
         let has_objected = self.payments.get(&id).is_some_and(Payment::has_open_objection);
         let settled = self.update_payment(id, effects, |payment, card| {
-            payment::settle_bill(payment, minor, card, intent, at)
+            payment::settle_bill(payment, settlement, card, intent, at)
         })?;
-        if has_objected && minor > 0 && effects.rules.reports_rejected_objections {
+        if has_objected && settlement.minor > 0 && effects.rules.reports_rejected_objections {
             effects.emit(Key::Payment(id), [EventKind::ObjectionRejected]);
         }
         Ok(settled)
@@ -88,24 +107,24 @@ impl Machine {
         let Some(booking) = self.bookings.get(&trip.booking) else { return };
         let rider = self.riders.get(&trip.rider);
         let card = booking.card.as_ref().or_else(|| rider.as_ref()?.card.as_ref());
-        let Some(payment) = payment::open(trip, booking, card, action, at) else { return };
-        let payer = match trip.collection {
-            Collection::Account => Account::Invoiced,
-            Collection::CASH_PAID => Account::Transfers,
-            Collection::TERMINAL => Account::Terminals,
-            Collection::External
-            | Collection::Card
-            | Collection::CASH_DUE
-            | Collection::NOT_PAID
-            | Collection::Wallet => Account::Receivable,
-        };
-        for posting in trip.bill.iter().flat_map(|bill| accounts::bill_postings(bill, payer)) {
-            self.post(payment.id.slot(), payment.currency, posting);
+        let Some(mut payment) = payment::open(trip, booking, card, action, at) else { return };
+        let Some(billed) = trip.bill else { return };
+        if effects.rules.breaks_down_payments {
+            payment.breakdown = Some(billed.breakdown());
         }
+        if effects.rules.shares_bills_across_regions {
+            self.share_bill(trip, &payment);
+            self.await_region(&mut payment);
+        }
+        // The ride's row has these amounts. It is written when the driver is free.
+        let (before, after) = (Price::default(), Price::of_bill(&billed));
+        let payer = accounts::payer_account(trip.collection);
+        self.change_price(&payment, bill::change(before, after, payer, Account::Transfers));
         if trip.collection == Collection::Account {
             self.send_earning(&payment);
         }
-        self.store_payment(&payment, payer == Account::Receivable, effects);
+        let receipt = (payer == Account::Receivable).then_some(CashReceiver::Office);
+        self.store_payment(&payment, receipt, effects);
         if trip.rider.is_street() && !payment.state.is_settled() {
             // Nobody knows who owes it.
             let _never_refused =
@@ -124,7 +143,78 @@ impl Machine {
     ) -> Outcome {
         let payer = self.riders.edit(&ride.payer).ok_or(Code::RiderNotFound)?;
         let payment = tip::open(payer, ride, fare, minor, at)?;
-        self.store_payment(&payment, true, effects);
+        self.store_payment(&payment, Some(CashReceiver::Office), effects);
+        Ok(Entity::Payment(Box::new(payment)))
+    }
+
+    /// Opens the payment of a raise.
+    pub(super) fn raise_bill(
+        &mut self,
+        at: WallMs,
+        bill: &Payment,
+        new: Raise,
+        effects: &mut Effects,
+    ) -> Outcome {
+        self.check_confirmed(bill.id)?;
+        let payer = self.riders.get(&bill.payer).ok_or(Code::RiderNotFound)?;
+        let known = self.refunds.get(&bill.id).copied();
+        let mut refunds = known.unwrap_or_else(|| payment::no_refunds(bill));
+        let payment = raise::open(&payer, bill, &mut refunds, new, at)?;
+        self.refunds.insert(bill.id, refunds);
+        self.store_payment(&payment, Some(CashReceiver::Office), effects);
+        Ok(Entity::Payment(Box::new(payment)))
+    }
+
+    /// Pays a waiting bill, or begins the next attempt to charge the card.
+    pub(super) fn pay_again(
+        &mut self,
+        at: WallMs,
+        id: PaymentId,
+        cancelled: Option<&str>,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let payment = self.payments.get(&id).ok_or(Code::PaymentNotFound)?;
+        // Only a ride that has happened may overdraw a wallet.
+        if id.is_raise() && payment.collection == Collection::Wallet {
+            let payer = self.riders.get(&payment.payer).ok_or(Code::RiderNotFound)?;
+            wallet::covers(&payer.wallet, payment.currency, payment.total_minor)?;
+        }
+        self.update_payment(id, effects, |it, card| payment::pay_again(it, card, cancelled, at))
+    }
+
+    /// Gives up an unpaid amount.
+    pub(super) fn write_off(
+        &mut self,
+        at: WallMs,
+        id: PaymentId,
+        intent: Option<&str>,
+        effects: &mut Effects,
+    ) -> Outcome {
+        self.update_payment(id, effects, |payment, _| {
+            if payment.state == PaymentState::AwaitsRegion {
+                return Err(Code::AwaitsRegion); // The wallet there may have paid already.
+            }
+            payment::write_off(payment, intent, at)
+        })
+    }
+
+    /// Marks an unpaid payment as paid in cash.
+    pub(super) fn record_cash(
+        &mut self,
+        at: WallMs,
+        id: PaymentId,
+        intent: Option<&str>,
+        receiver: CashReceiver,
+        effects: &mut Effects,
+    ) -> Outcome {
+        self.check_confirmed(id)?;
+        let payment = self.payments.edit(&id).ok_or(Code::PaymentNotFound)?;
+        if payment.state == PaymentState::AwaitsRegion {
+            return Err(Code::AwaitsRegion);
+        }
+        payment::record_cash(payment, intent, at)?;
+        let payment = payment.clone();
+        self.store_payment(&payment, Some(receiver), effects);
         Ok(Entity::Payment(Box::new(payment)))
     }
 
@@ -135,94 +225,149 @@ impl Machine {
         effects: &mut Effects,
         change: impl FnOnce(&mut Payment, Option<&Card>) -> Result<(), Code>,
     ) -> Outcome {
-        let payment = self.payments.edit(&id).ok_or(Code::PaymentNotFound)?;
-        let Payment { state, total_minor, driver_minor, currency, .. } = *payment;
+        let before = self.payments.get(&id).ok_or(Code::PaymentNotFound)?.clone();
+        let mut payment = before.clone();
         let rider = self.riders.get(&payment.payer);
-        change(payment, rider.as_ref().and_then(|rider| rider.card.as_ref()))?;
-        let payment = payment.clone();
-        let reduction_minor = total_minor - payment.total_minor;
-        if reduction_minor > 0 {
-            let posting = Posting::new(Account::Corrections, Account::Receivable, reduction_minor);
-            self.post(id.slot(), currency, posting);
-            let driver_minor = driver_minor - payment.driver_minor;
-            let row = daybook::reduction_row(payment.ride(), reduction_minor, driver_minor);
-            effects.append_daybook_row(effects.time.at, &row);
-            if let Some(payer) = self.riders.edit(&payment.payer) {
-                payer.earnings.retain(|earlier| earlier.payment != id);
-                payer.earnings.push(Earning { is_collected: false, ..payment.earning() });
-            }
+        change(&mut payment, rider.as_ref().and_then(|rider| rider.card.as_ref()))?;
+        self.await_region(&mut payment);
+        let is_reduced = payment.total_minor < before.total_minor;
+        if is_reduced {
+            self.post_reduction(&before, &payment, effects);
         }
-        if reduction_minor > 0 || payment.state != state {
-            self.store_payment(&payment, true, effects);
+        if is_reduced || payment.state != before.state {
+            self.store_payment(&payment, Some(CashReceiver::Office), effects);
+        } else {
+            self.payments.insert(id, payment.clone());
         }
         Ok(Entity::Payment(Box::new(payment)))
     }
 
+    /// Posts the office's reduction of a bill, and tells the driver's partition.
+    fn post_reduction(&mut self, before: &Payment, after: &Payment, effects: &mut Effects) {
+        let (old, new) = (Price::of_payment(before), Price::of_payment(after));
+        let change = bill::change(old, new, Account::Receivable, Account::Corrections);
+        let mut row =
+            daybook::row(after.ride(), RowKind::Correction, self.change_price(after, change));
+        if after.breakdown.is_none() {
+            replay::bills::list_driver_share(&mut row, before.driver_minor - after.driver_minor);
+        }
+        effects.append_daybook_row(effects.time.at, &row);
+        if let Some(payer) = self.riders.edit(&after.payer) {
+            payer.earnings.retain(|earlier| earlier.payment != after.id);
+            payer.earnings.push(Earning { is_collected: false, ..after.earning() });
+        }
+    }
+
     /// Stores a payment that is new or has changed. One that is paid or written off moves to the
-    /// archive. `is_receivable` is false for a fare that was paid in the car or goes on an invoice.
-    fn store_payment(&mut self, payment: &Payment, is_receivable: bool, effects: &mut Effects) {
+    /// archive. `receipt` is `None` for a fare that was never receivable, because it was paid in
+    /// the car or goes on an invoice. Otherwise it says who has the money if that is cash.
+    pub(super) fn store_payment(
+        &mut self,
+        payment: &Payment,
+        receipt: Option<CashReceiver>,
+        effects: &mut Effects,
+    ) {
         let Payment { id, state, total_minor, .. } = *payment;
-        effects.emit(Key::Payment(id), [EventKind::PaymentChanged { state, total_minor }]);
-        if is_receivable && let Some(payer) = self.riders.edit(&payment.payer) {
+        let tax_minor = bill::tax_minor(payment, None);
+        effects
+            .emit(Key::Payment(id), [EventKind::PaymentChanged { state, total_minor, tax_minor }]);
+        if receipt.is_some()
+            && let Some(payer) = self.riders.edit(&payment.payer)
+        {
             payment::update_unpaid(payer, payment);
         }
-        let Some(at) = payment.settled_at else { return self.payments.insert(id, payment.clone()) };
+        let Some(at) = payment.settled_at else {
+            self.update_shared_bill(payment);
+            return self.payments.insert(id, payment.clone());
+        };
         if state == PaymentState::WrittenOff {
             self.post_loss(at, payment, effects);
-        } else if is_receivable {
-            self.post_receipt(at, payment, effects);
+        } else if let Some(receiver) = receipt {
+            self.post_receipt(at, payment, receiver, effects);
         }
-        if state == PaymentState::Paid && !id.is_tip() {
+        if state == PaymentState::Paid && id.is_bill() {
             self.mark_paid(id.trip());
         }
+        self.update_shared_bill(payment);
         self.payments.remove(&id);
-        effects.archived.push(to_archived_payment(payment));
+        effects.archive_payment(payment);
     }
 
     /// Posts the money that has come for a payment, and passes the driver's part on.
-    fn post_receipt(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {
+    fn post_receipt(
+        &mut self,
+        at: WallMs,
+        payment: &Payment,
+        receiver: CashReceiver,
+        effects: &mut Effects,
+    ) {
         let Payment { id, total_minor, currency, collection, .. } = *payment;
-        if id.is_tip() {
-            self.post(
-                id.slot(),
-                currency,
-                Posting::new(Account::Receivable, Account::Transfers, total_minor),
-            );
-            effects.append_daybook_row(at, &daybook::tip_row(payment.ride(), total_minor));
+        let is_cash = collection == Collection::CASH_PAID;
+        let mut row = daybook::row(payment.ride(), RowKind::CashPayment, Amounts::default());
+        if is_cash && effects.rules.lists_all_money {
+            row.late_cash = Some((receiver, accounts::signed(total_minor)));
         }
-        if collection != Collection::Wallet {
-            let is_cash = collection == Collection::CASH_PAID;
-            let collector = if is_cash { Account::Payouts } else { Account::Provider };
+        // Nobody owed a tip or a raise, so it enters the books only now.
+        if !id.is_bill() {
+            let (before, after) = (Price::default(), Price::of_payment(payment));
+            let change = bill::change(before, after, Account::Receivable, Account::Transfers);
+            row.amounts = self.change_price(payment, change);
+            row.kind = if id.is_tip() { RowKind::Tip } else { RowKind::Raise };
+            row.amounts.tip_minor = if id.is_tip() { row.amounts.total_minor } else { 0 };
+        }
+        if !id.is_bill() || row.late_cash.is_some() {
+            effects.append_daybook_row(at, &row);
+        }
+
+        if is_cash && receiver == CashReceiver::Driver {
+            let kind = Some(EarningKind::CashKept);
+            let cash =
+                Earning { minor: total_minor, is_collected: false, kind, ..payment.earning() };
+            self.riders.edit(&payment.payer).into_iter().for_each(|it| it.earnings.push(cash));
+            let posting = Posting::new(Account::Transfers, Account::Receivable, total_minor);
+            self.post(id.slot(), currency, posting);
+        } else if let Some(collector) = accounts::money_account(collection) {
             self.post(
                 id.slot(),
                 currency,
                 Posting::new(collector, Account::Receivable, total_minor),
             );
-            self.send_earning(payment);
+        } else {
+            // A wallet passes the driver's part on when it is not in debt.
+            return self.pay_from_wallet(at, payment, effects);
+        }
+        self.send_earning(payment);
+    }
+
+    /// Takes a payment from the wallet here, unless one in another region has paid it.
+    fn pay_from_wallet(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {
+        let Payment { id, total_minor, currency, .. } = *payment;
+        if self.shared_bills.get(&id).is_some_and(|shared| shared.wallet_in.is_some()) {
+            let posting = Posting::new(Account::Regions, Account::Receivable, total_minor);
+            self.post(id.slot(), currency, posting);
         } else if let Some(payer) = self.riders.edit(&payment.payer) {
             let movement = wallet::bill(&mut payer.wallet, payment);
             self.move_money(at, movement, effects);
         }
     }
 
-    /// Posts what is written off. Nobody owed a tip, or a bill that the office has reduced to 0.
+    /// Posts what is written off. Nobody owed a tip, a raise, or a bill that was reduced to 0.
     fn post_loss(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {
-        let Payment { id, total_minor, currency, .. } = *payment;
-        if total_minor > 0 && !id.is_tip() {
-            let lost_minor = -accounts::signed(total_minor);
-            let row = daybook::correction_row(payment.ride(), RowKind::WriteOff, lost_minor);
-            effects.append_daybook_row(at, &row);
-            self.post(
-                id.slot(),
-                currency,
-                Posting::new(Account::Losses, Account::Receivable, total_minor),
-            );
+        if payment.total_minor > 0 && payment.id.is_bill() {
+            let (before, after) = (Price::of_payment(payment), Price::default());
+            let change = bill::change(before, after, Account::Receivable, Account::Losses);
+            let amounts = self.change_price(payment, change);
+            effects
+                .append_daybook_row(at, &daybook::row(payment.ride(), RowKind::WriteOff, amounts));
         }
     }
 
-    /// Puts the driver's part of a paid payment into its payer's outbox.
-    fn send_earning(&mut self, payment: &Payment) {
-        if let Some(payer) = self.riders.edit(&payment.payer) {
+    /// Puts the driver's part of a paid payment into its payer's outbox. While another region may
+    /// have paid the driver too, it stays held.
+    pub(super) fn send_earning(&mut self, payment: &Payment) {
+        if self.check_confirmed(payment.id).is_ok()
+            && let Some(payer) = self.riders.edit(&payment.payer)
+        {
             payer.earnings.push(payment.earning());
         }
     }
@@ -235,187 +380,19 @@ impl Machine {
         }
     }
 
-    /// Begins a refund. A wallet gets the money at once. Cash and invoices are the firm's own
-    /// matter, so their refunds are only recorded.
-    pub(super) fn start_refund(
-        &mut self,
-        at: WallMs,
-        payment: &Payment,
-        minor: Option<u64>,
-        effects: &mut Effects,
-    ) -> Outcome {
-        let id = payment.id;
-        if payment.collection == Collection::Wallet {
-            let payer = self.riders.get(&payment.payer).ok_or(Code::RiderNotFound)?;
-            if payer.wallet.written_off_at.is_some_and(|then| payment.opened_at <= then) {
-                return Err(Code::RefundTooLate);
-            }
-        }
-        let refunds = payment::start_refund(self.refunds.get(&id), payment, minor, at)?;
-        self.refunds.insert(id, refunds);
-        if payment.collection == Collection::Wallet
-            && let Some(payer) = self.riders.edit(&payment.payer)
-        {
-            // The refund may end the debt that this trip caused. That pays no driver, so staff
-            // decide about the hold.
-            payer.wallet.overdrawn.retain(|overdraft| overdraft.payment != id);
-        }
-        if payment.card.is_none() {
-            return self.settle_refund(at, id, refunds.number, true, effects);
-        }
-        Ok(Entity::Refunds(Box::new(refunds)))
+    /// Posts a change of a payment's price, and returns the amounts for its row.
+    pub(super) fn change_price(&mut self, payment: &Payment, change: bill::Change) -> Amounts {
+        self.post_change(payment.id.slot(), payment.currency, change)
     }
 
-    pub(super) fn settle_refund(
+    pub(super) fn post_change(
         &mut self,
-        at: WallMs,
-        id: PaymentId,
-        number: u16,
-        refunded: bool,
-        effects: &mut Effects,
-    ) -> Outcome {
-        let refunds = self.refunds.edit(&id).ok_or(Code::PaymentNotFound)?;
-        let is_new = payment::settle_refund(refunds, number, refunded);
-        let refunds = *refunds;
-        let Refunds { minor, refunded_minor, ride, .. } = refunds;
-        let confirmed = EventKind::PaymentRefunded { number, minor, refunded_minor };
-        effects.emit(Key::Refunds(id), is_new.then_some(confirmed));
-        if is_new {
-            let Ride { rider, currency, collection, .. } = ride;
-            if let Some(posting) = accounts::refund_posting(collection, minor) {
-                self.post(id.slot(), currency, posting);
-            } else {
-                let cause = Cause::Refund(id.trip());
-                let change_minor = accounts::signed(minor);
-                self.move_money(at, Movement { rider, cause, change_minor, currency }, effects);
-            }
-            effects.append_daybook_row(
-                at,
-                &daybook::correction_row(ride, RowKind::Refund, -accounts::signed(minor)),
-            );
-        }
-        Ok(Entity::Refunds(Box::new(refunds)))
-    }
-
-    /// Takes over the provider's sums of refunds and disputes, and corrects the accounts.
-    pub(super) fn correct_refunds(
-        &mut self,
-        at: WallMs,
-        known: Refunds,
-        returned: Returned,
-        effects: &mut Effects,
-    ) -> Outcome {
-        let id = known.payment;
-        let before = self.refunds.get(&id).copied().unwrap_or(known);
-        let after = payment::reconcile_refunds(before, &known, returned);
-        if after != before {
-            let Refunds { refunded_minor, disputed_minor, currency, .. } = after;
-            for posting in [
-                accounts::correction_posting(
-                    Account::Corrections,
-                    before.refunded_minor,
-                    refunded_minor,
-                ),
-                accounts::correction_posting(
-                    Account::Losses,
-                    before.disputed_minor,
-                    disputed_minor,
-                ),
-            ] {
-                self.post(id.slot(), currency, posting);
-            }
-            let gone =
-                |it: Refunds| accounts::signed(it.refunded_minor.saturating_add(it.disputed_minor));
-            let change_minor = gone(before) - gone(after);
-            effects.append_daybook_row(
-                at,
-                &daybook::correction_row(after.ride, RowKind::Correction, change_minor),
-            );
-            self.refunds.insert(id, after);
-            let corrected = EventKind::PaymentCorrected { refunded_minor, disputed_minor };
-            effects.emit(Key::Refunds(id), [corrected]);
-        }
-        Ok(Entity::Refunds(Box::new(after)))
-    }
-
-    /// Holds what a trip has earned its driver, or subtracts what they owe of the cash. A driver
-    /// with too many holds is banned, so that staff decide about them before there are more.
-    pub(super) fn earn(
-        &mut self,
-        at: WallMs,
-        id: DriverId,
-        trip: TripId,
-        earned: Earned,
-        effects: &mut Effects,
-    ) {
-        let Some(driver) = self.drivers.edit(&id) else { return };
-        let Some(posting) = earnings::earn(driver, trip, earned, at) else { return };
-        if driver.holds.len() >= HOLDS_MAX {
-            let ban = Ban { until: at.plus_ms(Kyc::DEFAULT_VALIDITY_MS), reason: BanReason::Holds };
-            let mut events = Vec::new();
-            driver::ban(driver, Some(ban), at, &mut events);
-            effects.emit(Key::Driver(id), events);
-        }
-        self.post(id.slot(), earned.currency, posting);
-        if self.seeded_bugs.has(SeededBug::EarningsNotHeld) {
-            let _no_hold = self.change_balance(at, id, BalanceChange::Release(trip), None, effects);
-        }
-    }
-
-    /// Applies a message from a payer's outbox. A hold ends when its fare is collected, or when
-    /// nothing is left of it.
-    pub(super) fn apply_earning(
-        &mut self,
-        at: WallMs,
-        earning: Earning,
-        effects: &mut Effects,
-    ) -> Outcome {
-        let Earning { payment, driver: id, minor, is_collected, .. } = earning;
-        let driver = self.drivers.edit(&id).ok_or(Code::DriverNotFound)?;
-        if let Some((adjustment, posting)) = earnings::revise(driver, earning) {
-            effects.list_adjustment(driver, adjustment, Some(payment.trip()), None);
-            self.post(id.slot(), adjustment.currency, posting);
-        }
-        if !payment.is_tip() && (is_collected || minor == 0) {
-            let release = BalanceChange::Release(payment.trip());
-            let _has_ended_before = self.change_balance(at, id, release, None, effects);
-        }
-        self.update_driver(at, id, effects, |_, _| Ok(()))
-    }
-
-    /// Changes a driver's balance. A change with a `signature` is one of staff, and enters the
-    /// driver's list of adjustments.
-    pub(super) fn change_balance(
-        &mut self,
-        at: WallMs,
-        id: DriverId,
-        change: BalanceChange,
-        signature: Option<Signature>,
-        effects: &mut Effects,
-    ) -> Outcome {
-        let driver = self.drivers.edit(&id).ok_or(Code::DriverNotFound)?;
-        let (adjustment, posting) = earnings::adjust(driver, change)?;
-        if signature.is_some() {
-            let trip = match change {
-                BalanceChange::Release(trip) | BalanceChange::Withhold(trip) => Some(trip),
-                BalanceChange::Post { .. } => None,
-            };
-            effects.list_adjustment(driver, adjustment, trip, signature);
-        }
-        self.post(id.slot(), adjustment.currency, posting);
-        self.update_driver(at, id, effects, |_, _| Ok(()))
-    }
-
-    /// Moves refunds to the archive whose payments are too old for another one.
-    pub(super) fn archive_refunds(&mut self, now: WallMs, max: usize, effects: &mut Effects) {
-        let expired = self.refunds_by_age.iter().take(max).take_while(|(paid_at, id)| {
-            now.since(*paid_at) > payment::REFUNDABLE_MS && !self.is_open(Key::Refunds(*id))
-        });
-        for (_, id) in expired.collect::<Vec<_>>() {
-            if let Some(refunds) = self.refunds.remove(&id) {
-                effects.archive(None, Key::Refunds(id), codec::encode(&refunds));
-            }
-        }
+        slot: Slot,
+        currency: Currency,
+        change: bill::Change,
+    ) -> Amounts {
+        change.postings.into_iter().for_each(|posting| self.post(slot, currency, posting));
+        change.amounts
     }
 
     pub(super) fn post(&mut self, slot: Slot, currency: Currency, posting: Posting) {
@@ -424,31 +401,15 @@ impl Machine {
 }
 
 impl Effects {
-    /// Enters an adjustment that has been made in its driver's statement.
-    fn list_adjustment(
-        &mut self,
-        driver: &mut Driver,
-        adjustment: Adjustment,
-        trip: Option<TripId>,
-        signature: Option<Signature>,
-    ) {
-        driver.adjustments = driver.adjustments.saturating_add(1);
-        let number = driver.adjustments;
-        let at = self.time.at;
-        let owed_minor = earnings::balance_with_held_earnings(driver, adjustment.currency);
-        let past = PastAdjustment { number, at, adjustment, trip, signature, owed_minor };
-        let key = Key::Adjustment(driver.id, at, self.time.position);
-        self.archive(Party::Driver(driver.id), key, codec::encode(&past));
-    }
-}
-
-/// Returns a settled payment for the archive. Only its card is personal data.
-fn to_archived_payment(payment: &Payment) -> Archived {
-    let has_card = payment.card.is_some();
-    Archived {
-        owner: has_card.then_some(Party::Rider(payment.payer)),
-        key: Key::Payment(payment.id),
-        value: codec::encode(payment),
-        anonymous: has_card.then(|| codec::encode(&anonymous_payment(payment.clone()))),
+    /// Moves a settled payment to the archive. Only its card and its texts are personal data.
+    pub(super) fn archive_payment(&mut self, payment: &Payment) {
+        let has_text = payment.objection.is_some() || payment.raise_reason.is_some();
+        let is_personal = payment.card.is_some() || has_text && self.rules.seals_objections;
+        self.archived.push(Archived {
+            owner: is_personal.then_some(Party::Rider(payment.payer)),
+            key: Key::Payment(payment.id),
+            value: codec::encode(payment),
+            anonymous: is_personal.then(|| codec::encode(&anonymous_payment(payment.clone()))),
+        });
     }
 }

@@ -20,6 +20,7 @@
 //! look for the trip there before it proposes `Restore`.
 
 use super::{Effects, Machine};
+use crate::payments::payment;
 use crate::people::erasure;
 use crate::phone_backup::{self, Winner};
 use crate::replay::region_change;
@@ -30,11 +31,22 @@ use crate::seeded_bugs::SeededBug;
 use proto::record::Reason;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::EventKind;
+use proto::record::payments::Collection;
 use proto::record::people::party::Party;
 use proto::record::phone_backup::RideCopy;
 use proto::record::rides::trip::Ended;
 use proto::record::{Booking, Driver, Initiator, Key, Offer, Trip, TripState};
 use proto::{BookingId, Code, RegionId, TripId, WallMs};
+
+/// Returns true if a trip that began here gives up its bill for that of another region. Its driver
+/// has reported the cash only there, so this region has posted nothing, and would wait for ever.
+fn yields_bill(trip: &Trip, theirs: Ended) -> bool {
+    let is_reported = theirs.earned.is_some_and(|it| it.collection != Collection::CASH_DUE);
+    payment::awaits_cash(trip)
+        && trip.id.region() == trip.region
+        && theirs.state == TripState::Completed
+        && is_reported
+}
 
 impl Machine {
     /// Reserves a driver for a trip that is being restored from their phone.
@@ -103,7 +115,7 @@ impl Machine {
         if is_outdated {
             return self.store_as_cancelled(stamp, booking, trip, effects);
         }
-        if self.choose_local_method(at, &mut booking, effects) {
+        if self.adopt_payment(at, &mut booking, region, effects) {
             (trip.collection, trip.quote) = (booking.method.collection(), booking.quote);
         }
         self.store_restored_trip(stamp, booking, trip, effects)
@@ -294,6 +306,12 @@ impl Machine {
             return Err(Code::BadRequest);
         }
         if trip.state.is_over() {
+            if effects.rules.shares_bills_across_regions && yields_bill(trip, ended) {
+                trip.bill = None;
+                if let Some(last) = trip.transitions.last_mut() {
+                    (last.reason, last.region) = (Some(Reason::Settled), region);
+                }
+            }
             return Ok(Entity::Trip(Box::new(trip.clone())));
         }
         let mut events = Vec::new();

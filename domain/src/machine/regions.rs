@@ -104,7 +104,7 @@ impl Machine {
         if new.is_empty() && old.is_empty() && erasure == known_erasure {
             return;
         }
-        let Stamps { parts, home, .. } =
+        let Stamps { parts, home, has_booked_ahead, .. } =
             known.filter(|_| !old.is_empty()).cloned().unwrap_or_default();
         let least = if is_requested { at } else { WallMs(0) };
         let stamps = zip(&new, parts.into_iter().chain(repeat(WallMs(0)))).enumerate();
@@ -112,7 +112,8 @@ impl Machine {
             Some(old) if old != part => stamp.plus_ms(1).max(least),
             Some(_) | None => stamp,
         });
-        let stamps = Stamps { parts: parts.collect(), home, erasure, ..Stamps::default() };
+        let stamps =
+            Stamps { parts: parts.collect(), home, erasure, has_booked_ahead, ..Stamps::default() };
         self.append_to_feed(person, stamps, effects);
         if self.waiting.get(&person).is_some_and(|waiting| waiting.erasure < erasure) {
             self.waiting.remove(&person);
@@ -120,7 +121,12 @@ impl Machine {
     }
 
     /// Stores the stamps of a person, and moves them to the end of the feed.
-    fn append_to_feed(&mut self, person: Person, mut stamps: Stamps, effects: &mut Effects) {
+    pub(super) fn append_to_feed(
+        &mut self,
+        person: Person,
+        mut stamps: Stamps,
+        effects: &mut Effects,
+    ) {
         let end = self.changes.last().map_or(0, |(last, _)| last.saturating_add(1));
         (stamps.changed_at, stamps.position) = (effects.time.at, effects.time.position.max(end));
         self.forget_stamps(person, effects);

@@ -5,6 +5,7 @@ use super::{Effects, Machine};
 use crate::people::profile;
 use crate::pricing::collect::Action;
 use crate::pricing::fare;
+use crate::replay::Rules;
 use crate::rides::booking::promise;
 use crate::rides::booking::{self, desk, schedule, transfer};
 use crate::rides::trip::{self, Stamp, pickup, waiting};
@@ -15,7 +16,7 @@ use proto::record::command::{
     BookingChanges, CarLocation, Entity, Outcome, RiderChanges, TripRules, TripStep,
 };
 use proto::record::events::event::EventKind;
-use proto::record::payments::PaymentTerms;
+use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::party::Party;
 use proto::record::rides::booking::BookingDraft;
 use proto::record::rides::trail::{LivePosition, TrailPiece};
@@ -120,6 +121,7 @@ impl Machine {
         let mut next = Booking::new(replacement, rider.id, details, terms, at);
         next.card.clone_from(&rider.card);
         desk::inherit(&mut next, old);
+        keep_wallet(&mut next, old, effects.rules);
         let redirected = desk::redirection(old.passenger(), &next);
         schedule::wait_or_open(&mut next, at);
         let mut without_old = rider.clone();
@@ -371,7 +373,9 @@ impl Machine {
         }
         effects.emit(Key::Trip(id), events);
         let is_payment_report = matches!(step, TripStep::Cash { .. } | TripStep::Terminal { .. });
-        let action = if ended {
+        let action = if ended && trip.state == TripState::Cancelled {
+            self.decide_fee(at, id, effects.rules)
+        } else if ended {
             self.decide_collection(at, id)
         } else if step == (TripStep::Cash { paid: false }) && effects.rules.checks_unpaid_cash {
             self.check_unpaid_cash(at, id)
@@ -391,11 +395,12 @@ impl Machine {
         if rebook.is_some() {
             self.note_lost_car(&trip, effects.rules);
         }
-        let mut next = None;
+        let (mut next, rules) = (None, effects.rules);
         self.update_booking(at, trip.booking, effects, |booking, events| {
             booking::sync_with_trip(booking, &trip, events);
             booking::copy_route(booking, &trip);
             next = rebook.and_then(|id| booking::replace(booking, id, trip.driver, at, events));
+            next.iter_mut().for_each(|next| keep_wallet(next, booking, rules));
             Ok(())
         })?;
         let Some(next) = next else { return Ok(Entity::Trip(Box::new(trip))) };
@@ -432,7 +437,7 @@ impl Machine {
             self.revoke_old_phone(at, Party::Rider(id), effects)?;
         }
         let changed = self.update_rider(id, |rider| {
-            profile::change_rider(rider, changes);
+            profile::change_rider(rider, changes, at);
             Ok(())
         })?;
         if replaces_phone || adds_phone {
@@ -511,7 +516,8 @@ impl Machine {
         let mut old = self.bookings.get(&id).ok_or(Code::BookingNotFound)?.clone();
         let has_expired = old.state == BookingState::Expired;
         let mut events = Vec::new();
-        let next = desk::search_again(&mut old, replacement, attempts, at, &mut events)?;
+        let mut next = desk::search_again(&mut old, replacement, attempts, at, &mut events)?;
+        keep_wallet(&mut next, &old, effects.rules);
         // A missing rider means that the booking came from the archive, which loads no rider. It is
         // then too late to search again.
         let rider = self.riders.edit(&next.rider).ok_or(Code::BookingEnded)?;
@@ -601,6 +607,16 @@ impl Machine {
             }
         }
         Ok(Entity::Nothing)
+    }
+}
+
+/// Lets the wallet that was to pay a booking also pay its replacement.
+fn keep_wallet(next: &mut Booking, old: &Booking, rules: Rules) {
+    if rules.shares_bills_across_regions && [next.method, old.method] == [Method::Wallet; 2] {
+        next.wallet_in = Some(old.wallet_region()).filter(|region| *region != next.id.region());
+        if next.wallet_in.is_some() {
+            next.reserve_minor = 0;
+        }
     }
 }
 

@@ -46,6 +46,9 @@ impl Machine {
         let others = queues.chain(surge_tables).chain(payments).chain(refunds).chain(accounts);
         let others = others.chain(contacts).chain(self.notes.ids().map(Key::Notes));
         let others = others.chain(cursors);
+        let others = others.chain(self.shared_bills.keys().map(|id| Key::SharedBill(*id)));
+        let dormant = self.dormant.keys().map(|(rider, from)| Key::DormantRides(*rider, *from));
+        let others = others.chain(dormant);
         let others = others.chain(self.logins.ids().map(Key::Logins));
         let others = others.chain(self.secrets.ids().map(Key::Secret));
         let others = others.chain(self.tombstones.keys().map(|party| Key::Tombstone(*party)));
@@ -152,6 +155,8 @@ impl StateMachine for Machine {
             Key::TravelTimes(id) => self.travel_times.get(&id).map(codec::encode),
             Key::Payment(id) => self.payments.get(&id).map(codec::encode),
             Key::Refunds(id) => self.refunds.get(&id).map(codec::encode),
+            Key::SharedBill(id) => self.shared_bills.get(&id).map(codec::encode),
+            Key::DormantRides(rider, from) => self.dormant.get(&(rider, from)).map(codec::encode),
             Key::Accounts(slot) => self.accounts.get(&slot).map(codec::encode),
             Key::Contacts(party) => self.contacts.encoded(&party),
             Key::Notes(party) => self.notes.encoded(&party),
@@ -197,6 +202,10 @@ impl StateMachine for Machine {
             Key::TravelTimes(id) => self.travel_times.insert(id, codec::decode(value)?),
             Key::Payment(id) => self.payments.insert(id, codec::decode(value)?),
             Key::Refunds(id) => self.refunds.insert(id, codec::decode(value)?),
+            Key::SharedBill(id) => self.shared_bills.insert(id, codec::decode(value)?),
+            Key::DormantRides(rider, from) => {
+                self.dormant.insert((rider, from), codec::decode(value)?);
+            }
             Key::Accounts(slot) => self.accounts.insert(slot, codec::decode(value)?),
             Key::Contacts(party) => _ = self.contacts.insert(party, codec::decode(value)?),
             Key::Notes(party) => _ = self.notes.insert(party, codec::decode(value)?),

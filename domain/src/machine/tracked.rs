@@ -86,6 +86,11 @@ impl<K: Ord + Copy, V> Tracked<K, V> {
         self.records.iter().inspect(|_| self.visits.count()).map(|(key, record)| (key, &**record))
     }
 
+    /// Returns the records that the current command has changed so far.
+    pub(super) fn edited(&self) -> impl Iterator<Item = &V> {
+        self.touched.iter().filter_map(|key| self.records.get(key).map(Box::as_ref))
+    }
+
     pub(super) fn edit(&mut self, key: &K) -> Option<&mut V> {
         self.visits.count();
         let record = self.records.get_mut(key)?;

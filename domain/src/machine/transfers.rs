@@ -59,9 +59,8 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let id = booking.id;
-        if transfer::leaving_to(&booking).is_none() || !booking.offers.is_empty() {
-            return Err(Code::BadRequest);
-        }
+        let here = transfer::leaving_to(&booking).filter(|_| booking.offers.is_empty());
+        let here = here.ok_or(Code::BadRequest)?;
         let known = self.bookings.get(&id);
         if known.is_some_and(|known| !transfer::supersedes(&booking, known))
             || self.was_erased_after(Party::Rider(booking.rider), booking.created_at)
@@ -73,7 +72,7 @@ impl Machine {
         rider::finish(&mut rider, id);
         transfer::adopt(&mut booking);
         self.store_rider(rider, effects);
-        self.choose_local_method(at, &mut booking, effects);
+        self.adopt_payment(at, &mut booking, here, effects);
         if is_known {
             self.update_booking(at, id, effects, |known, events| {
                 // Sinks may not have read the events of these offers yet.

@@ -5,6 +5,8 @@ use super::{Effects, Machine};
 use crate::payments::accounts::Posting;
 use crate::payments::split;
 use crate::payments::wallet::{self, Movement};
+use crate::pricing::collect;
+use crate::replay::region_change;
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::Outcome;
 use proto::record::events::event::EventKind;
@@ -12,7 +14,7 @@ use proto::record::payments::Account;
 use proto::record::people::party::Party;
 use proto::record::wallet::{Cause, Share, WalletEntry};
 use proto::record::{Booking, Key, Payment, Rider};
-use proto::{Code, RiderId, WallMs, codec};
+use proto::{Code, RegionId, RiderId, WallMs, codec};
 
 impl Machine {
     /// Lets a core decide about a rider's wallet, and moves the money that it returns.
@@ -50,17 +52,28 @@ impl Machine {
         );
     }
 
-    /// Applies [`wallet::choose_local_method`] to a booking that arrives. Its rider and driver are
-    /// told of a change.
-    pub(super) fn choose_local_method(
+    /// Prepares the payment of a booking that arrives in the region `here`. Returns true if its
+    /// method has changed, of which rider and driver are told.
+    pub(super) fn adopt_payment(
         &self,
         at: WallMs,
         booking: &mut Booking,
+        here: RegionId,
         effects: &mut Effects,
     ) -> bool {
+        if effects.rules.shares_bills_across_regions {
+            if booking.wallet_region() != here {
+                booking.reserve_minor = 0; // The wallet here does not pay it.
+            }
+            return false;
+        }
         let rider = self.riders.get(&booking.rider);
-        let has_changed =
-            rider.is_some_and(|rider| wallet::choose_local_method(booking, &rider, at));
+        let has_changed = rider.is_some_and(|rider| {
+            let tariff = booking.quote.tariff;
+            let covers = wallet::covers(&rider.wallet, tariff.currency, booking.reserve_minor);
+            let allowance_minor = collect::allowance_left(&rider, &tariff, at);
+            region_change::choose_local_method(booking, &rider, covers.is_ok(), allowance_minor)
+        });
         let changed = EventKind::PaymentMethodChanged { booking: booking.id };
         effects.emit(Key::Rider(booking.rider), has_changed.then_some(changed));
         has_changed

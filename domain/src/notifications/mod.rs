@@ -128,6 +128,7 @@ const RIDE_VALUES: &[&str] = &[
     "tip",
     "billed",
     "reduction",
+    "reduced_tax",
 ];
 
 // Apps and documents of operators use these names, so they stay for ever.
@@ -169,9 +170,9 @@ messages! {
     /// The receipt for a ride that was paid in cash.
     CashReceipt = "cash_receipt", [], RIDE_VALUES, SALE_VALUES;
     /// The fee for a cancellation.
-    Fee = "fee", ["reduction"], SALE_VALUES;
+    Fee = "fee", ["reduction", "tax"], SALE_VALUES;
     /// A refund.
-    Refund = "refund", ["amount"], SALE_VALUES;
+    Refund = "refund", ["amount", "tax"], SALE_VALUES;
     /// A rider or driver has pressed the emergency button. Their emergency contacts get it by SMS.
     Emergency = "emergency", ["name", "place", "age", "car"];
     /// The search for the driver of a booking for later has begun.
@@ -236,6 +237,10 @@ messages! {
     Replaced = "replaced", ["driver", "plate", "vehicle", "code"];
     /// The office has checked an objection, and the payer still owes `total`.
     ObjectionRejected = "objection_rejected", ["total"];
+    /// The office asks the payer to accept a raise of their bill by `total`.
+    BillRaised = "bill_raised", ["total"];
+    /// The receipt for a raise.
+    RaiseReceipt = "raise_receipt", ["tax"], SALE_VALUES;
 }
 
 impl Message {
@@ -243,7 +248,11 @@ impl Message {
     pub const fn has_payment_link(self) -> bool {
         matches!(
             self,
-            Self::BillWaiting | Self::BillReferred | Self::PaymentDue | Self::ObjectionRejected
+            Self::BillWaiting
+                | Self::BillReferred
+                | Self::PaymentDue
+                | Self::ObjectionRejected
+                | Self::BillRaised
         )
     }
 
@@ -341,7 +350,7 @@ impl Draft {
         }
     }
 
-    fn with<const N: usize>(mut self, values: [(&'static str, String); N]) -> Self {
+    fn with(mut self, values: impl IntoIterator<Item = (&'static str, String)>) -> Self {
         self.values.extend(values);
         self
     }
@@ -434,10 +443,11 @@ fn source(event: &Event) -> Option<Source> {
             match state {
                 PaymentState::Paid
                 | PaymentState::Failed(_)
-                | PaymentState::Waiting(Wait::Notice { .. } | Wait::Office) => {
+                | PaymentState::Waiting(Wait::Notice { .. } | Wait::Office | Wait::Payer) => {
                     Some(Source::Payment(payment))
                 }
                 PaymentState::Processing
+                | PaymentState::AwaitsRegion
                 | PaymentState::WrittenOff
                 | PaymentState::Waiting(Wait::Objected) => None,
             }
@@ -527,17 +537,11 @@ pub fn notifications(event: &Event, records: &Records, country: Country) -> Vec<
         {
             on_payment_change(&both.0, &both.1, country)
         }
-        (_, EventKind::PaymentRefunded { minor, .. }, Records::Payment(paid)) => {
+        (_, EventKind::PaymentRefunded { minor, tax_minor, .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;
-            let rider = Party::Rider(trip.rider);
-            let refund =
-                Draft::new(rider, Medium::Mail, Message::Refund, MAIL_TTL_MS).about(trip).with([
-                    ("amount", amount(*minor, payment.currency)),
-                    ("rider", trip.rider_card.name.clone()),
-                    ("total", amount(payment.total_minor, payment.currency)),
-                    ("trip", trip.id.to_string()),
-                ]);
-            vec![refund]
+            let refund = sale(trip, Message::Refund, payment.total_minor);
+            let refund = refund.with([("amount", amount(*minor, payment.currency))]);
+            vec![refund.with(tax_minor.map(|minor| ("tax", amount(minor, payment.currency))))]
         }
         _ => Vec::new(),
     }
@@ -839,6 +843,12 @@ fn on_payment_change(trip: &Trip, payment: &Payment, country: Country) -> Vec<Dr
     match payment.state {
         PaymentState::Waiting(Wait::Notice { .. }) => by_all_media(push(Message::BillWaiting)),
         PaymentState::Waiting(Wait::Office) => by_all_media(push(Message::BillReferred)),
+        PaymentState::Waiting(Wait::Payer) => by_all_media(push(Message::BillRaised)),
+        PaymentState::Paid if payment.id.is_raise() => {
+            let tax_minor = payment.breakdown.unwrap_or_default().tax_minor;
+            let mail = sale(trip, Message::RaiseReceipt, payment.total_minor);
+            vec![mail.with([("tax", amount(tax_minor, payment.currency))])]
+        }
         PaymentState::Failed(_) if payment.attempt == 1 => by_all_media(push(Message::PaymentDue)),
         // The payer starts each further attempt, and sees how it ends.
         PaymentState::Failed(_) if is_reduced => {
@@ -847,33 +857,41 @@ fn on_payment_change(trip: &Trip, payment: &Payment, country: Country) -> Vec<Dr
         PaymentState::Paid => bill(trip, Some(payment), country).into_iter().collect(),
         PaymentState::Waiting(Wait::Objected)
         | PaymentState::Processing
+        | PaymentState::AwaitsRegion
         | PaymentState::Failed(_)
         | PaymentState::WrittenOff => Vec::new(),
     }
 }
 
+/// Returns a mail about money, with the values that all of them have.
+fn sale(trip: &Trip, message: Message, total_minor: u64) -> Draft {
+    Draft::new(Party::Rider(trip.rider), Medium::Mail, message, MAIL_TTL_MS).about(trip).with([
+        ("rider", trip.rider_card.name.clone()),
+        ("total", amount(total_minor, trip.quote.tariff.currency)),
+        ("trip", trip.id.to_string()),
+    ])
+}
+
 /// Returns the mail with the charge for a trip. `None` if the trip cost nothing. If the office has
-/// reduced the bill, the total is what was `paid`. The lines and the tax stay as billed, as on the
-/// printed receipt and in the accounts.
+/// reduced the bill, the total is what was `paid`. The lines stay as billed, and the reduction and
+/// the tax after it follow them, as on the printed receipt.
 fn bill(trip: &Trip, paid: Option<&Payment>, country: Country) -> Option<Draft> {
     let currency = trip.quote.tariff.currency;
     let bill = trip.bill.as_ref().filter(|bill| bill.total_minor() > 0)?;
     let billed_minor = bill.total_minor();
     let total_minor = paid.map_or(billed_minor, |paid| paid.total_minor);
+    let parts = paid.and_then(|paid| paid.breakdown);
+    let tax = |minor| amount(minor, currency);
     let mail = |message| {
-        let rider = Party::Rider(trip.rider);
-        let mut mail = Draft::new(rider, Medium::Mail, message, MAIL_TTL_MS).about(trip).with([
-            ("rider", trip.rider_card.name.clone()),
-            ("total", amount(total_minor, currency)),
-            ("trip", trip.id.to_string()),
-        ]);
+        let mut mail = sale(trip, message, total_minor);
         if total_minor < billed_minor {
             mail.values.insert("reduction", amount(billed_minor - total_minor, currency));
         }
         mail
     };
     let Bill::Ride { fare, distance_m, moving_ms, paused_ms, .. } = bill else {
-        return Some(mail(Message::Fee));
+        let tax_minor = parts.unwrap_or(bill.breakdown()).tax_minor;
+        return Some(mail(Message::Fee).with((tax_minor > 0).then(|| ("tax", tax(tax_minor)))));
     };
     let is_paid_in_cash = paid.is_some_and(|paid| paid.collection == Collection::CASH_PAID);
     let mail = match paid.and_then(|paid| paid.card.as_ref()) {
@@ -897,6 +915,9 @@ fn bill(trip: &Trip, paid: Option<&Payment>, country: Country) -> Option<Draft> 
         ("tax", amount(fare.tax_minor, currency)),
         ("tax_rate", percent(trip.quote.tariff.tax_bp)),
     ]);
+    if let Some(parts) = parts.filter(|_| total_minor < billed_minor) {
+        mail.values.insert("reduced_tax", tax(parts.tax_minor));
+    }
     let lines = lines(fare).into_iter().filter(|(_, minor)| *minor > 0);
     mail.values.extend(lines.map(|(name, minor)| (name, amount(minor, currency))));
     if fare.rounding_minor() != 0 {

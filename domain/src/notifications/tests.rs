@@ -26,7 +26,7 @@ fn of_payment(state: PaymentState, payment: Payment) -> Vec<Draft> {
         (Key::Payment(payment.id), Trip { bill, ..samples::trip(&samples::nth_offer(1)) });
     drafts(
         subject,
-        EventKind::PaymentChanged { state, total_minor: 642 },
+        EventKind::PaymentChanged { state, total_minor: 642, tax_minor: None },
         &Records::Payment(Box::new((trip, payment))),
     )
 }

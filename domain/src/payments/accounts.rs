@@ -4,39 +4,35 @@
 //! | when | debit | credit |
 //! |---|---|---|
 //! | a trip with a bill ends | receivable | transfers (driver's part), revenue, tax |
+//! | the same on account, by terminal or in cash | invoiced, terminals or transfers | the same |
 //! | its driver is released | transfers | held |
-//! | a ride on account ends | invoiced | transfers, revenue, tax |
+//! | that driver has got cash | drivers | transfers |
 //! | the fare is collected, or staff release the earnings | held | drivers |
-//! | the office reduces a bill | corrections | receivable |
-//! | that reduces the earnings, or staff withhold them | held | corrections |
-//! | a late tip is collected, like a bill | receivable | transfers |
-//! | it reaches the driver | transfers | drivers |
-//! | the driver has got cash | transfers | revenue, tax |
-//! | that driver is released | drivers | transfers |
-//! | a card terminal has taken the fare | terminals | transfers, revenue, tax |
-//! | that ride is refunded | corrections | terminals |
 //! | the card is charged | provider | receivable |
-//! | the rider pays a debt in cash at the office | payouts | receivable |
-//! | the payment is written off | losses | receivable |
-//! | a refund is confirmed | corrections | provider |
-//! | cash, or a ride on account, is refunded | corrections | payouts, or invoiced |
-//! | a refund fails later | provider | corrections |
-//! | the rider's bank takes money back, or returns it | losses, or provider | provider, or losses |
+//! | the office or the driver gets cash for a debt | payouts, or transfers | receivable |
+//! | a late tip or a raise is collected | receivable | transfers, revenue, tax |
+//! | it reaches the driver | transfers | drivers |
+//! | the office reduces a bill | corrections, revenue, tax | receivable |
+//! | that reduces the earnings, or staff withhold them | held | corrections |
+//! | the payment is written off | losses, revenue, tax | receivable |
+//! | a refund is confirmed | corrections, revenue, tax | [where the money is](money_account) |
+//! | the rider's bank takes money back | losses, revenue, tax | provider |
 //! | a driver's balance is adjusted | corrections, or drivers | drivers, or corrections |
-//! | a driver has received money | drivers | payouts |
-//! | a driver has paid the platform | payouts | drivers |
+//! | a driver has received money, or has paid some in | drivers, or payouts | payouts, or drivers |
 //! | a wallet is credited, or debited | funding, or wallets | wallets, or funding |
 //! | a wallet pays a bill | wallets | receivable |
-//! | that ride is refunded | corrections | wallets |
+//! | that bill is in another region | wallets here, regions there | regions here, receivable there |
 //! | the debt of a wallet is written off | losses | wallets |
 //! | a friend pays a share | wallets | transfers |
 //! | the share reaches the booker | transfers | wallets |
+//!
+//! [`bill::change`](super::bill::change) makes all postings that name `revenue` and `tax`.
 //!
 //! Each hash slot has accounts of its own. So a partition needs no record that all its riders and
 //! drivers share, and its slots can move to another partition.
 
 use proto::record::payments::{Account, Accounts, Adjustment, AdjustmentKind, Collection};
-use proto::record::pricing::fare::{Bill, Currency, Fare};
+use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::Earned;
 
 /// An amount that is debited to one account and credited to another.
@@ -95,20 +91,19 @@ fn add(accounts: &mut Accounts, account: Account, currency: Currency, minor: i64
     }
 }
 
-/// Returns the postings of a new bill. `payer` is the account that owes its total: `Receivable`,
-/// `Invoiced`, `Terminals`, or `Transfers` if the driver has got cash.
-pub fn bill_postings(bill: &Bill, payer: Account) -> [Posting; 3] {
-    let (revenue_minor, tax_minor) = match bill {
-        Bill::Ride { fare: Fare { platform_minor, tax_minor, .. }, .. } => {
-            (*platform_minor, *tax_minor)
-        }
-        Bill::Cancellation { .. } | Bill::NoShow { .. } => (0, 0),
-    };
-    [
-        Posting::new(payer, Account::Transfers, bill.driver_minor()),
-        Posting::new(payer, Account::Revenue, revenue_minor),
-        Posting::new(payer, Account::Tax, tax_minor),
-    ]
+/// Returns the account that owes the total of a new bill. A driver with cash owes it to the firm,
+/// and their partition learns that through `Transfers`.
+pub const fn payer_account(collection: Collection) -> Account {
+    match collection {
+        Collection::Account => Account::Invoiced,
+        Collection::CASH_PAID => Account::Transfers,
+        Collection::TERMINAL => Account::Terminals,
+        Collection::External
+        | Collection::Card
+        | Collection::CASH_DUE
+        | Collection::NOT_PAID
+        | Collection::Wallet => Account::Receivable,
+    }
 }
 
 /// Returns the posting of a driver's release, and the change of the driver's balance. Earnings by
@@ -151,17 +146,22 @@ pub fn adjustment_posting(adjustment: &Adjustment) -> (Posting, i64) {
             (Posting::new(Account::Payouts, Account::Drivers, minor), change)
         }
         AdjustmentKind::Release => (Posting::new(Account::Held, Account::Drivers, minor), change),
-        AdjustmentKind::Tip => (Posting::new(Account::Transfers, Account::Drivers, minor), change),
+        AdjustmentKind::Tip | AdjustmentKind::Raise | AdjustmentKind::Reversal => {
+            (Posting::new(Account::Transfers, Account::Drivers, minor), change)
+        }
+        AdjustmentKind::CashKept => {
+            (Posting::new(Account::Drivers, Account::Transfers, minor), -change)
+        }
         AdjustmentKind::Withhold | AdjustmentKind::Reduction => {
             (Posting::new(Account::Held, Account::Corrections, minor), 0)
         }
     }
 }
 
-/// Returns the posting of a refund. The money goes back the way that it came. `None` for a wallet,
-/// whose movements are posted with its balance.
-pub const fn refund_posting(collection: Collection, minor: u64) -> Option<Posting> {
-    let source = match collection {
+/// Returns the account that has the money of a paid payment, and from which a refund takes it.
+/// `None` for a wallet, whose movements are posted with its balance.
+pub const fn money_account(collection: Collection) -> Option<Account> {
+    Some(match collection {
         Collection::Wallet => return None,
         Collection::CASH_PAID => Account::Payouts,
         Collection::Account => Account::Invoiced,
@@ -169,18 +169,7 @@ pub const fn refund_posting(collection: Collection, minor: u64) -> Option<Postin
         Collection::External | Collection::Card | Collection::CASH_DUE | Collection::NOT_PAID => {
             Account::Provider
         }
-    };
-    Some(Posting::new(Account::Corrections, source, minor))
-}
-
-/// Returns the posting that changes what has gone back to a payer. `account` bears that cost.
-pub fn correction_posting(account: Account, before_minor: u64, after_minor: u64) -> Posting {
-    let minor = before_minor.abs_diff(after_minor);
-    if after_minor > before_minor {
-        Posting::new(account, Account::Provider, minor)
-    } else {
-        Posting::new(Account::Provider, account, minor)
-    }
+    })
 }
 
 #[cfg(test)]

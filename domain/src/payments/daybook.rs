@@ -1,12 +1,17 @@
 //! The rules of the daybook: what a row says, which rows a report has, how the pages of several
 //! partitions become one, and what rows add up to.
 
-use crate::payments::accounts::signed;
+use crate::payments::accounts::{self, signed};
+use crate::payments::bill::{self, Price};
+use crate::payments::earnings;
 use crate::pricing::fare;
 use proto::record::daybook::{Amounts, DaybookRows, Filter, Licensing, Row, RowKind};
-use proto::record::payments::{Collection, Ride};
+use proto::record::payments::{
+    Account, Adjustment, AdjustmentKind, CashReceiver, Collection, Ride,
+};
 use proto::record::pricing::fare::Bill;
-use proto::record::{Booking, BookingState, Trip, TripState};
+use proto::record::{Booking, BookingState, Driver, Initiator, Trip, TripState};
+use proto::{BookingId, RiderId, TripId, WallMs};
 use std::cmp::Reverse;
 
 /// Maximum number of rows that a partition reads for one request. They lie in some 20 segments of
@@ -46,22 +51,24 @@ pub fn booking_row(booking: &Booking, trip: Option<&Trip>) -> Row {
         | BookingState::Assigned { .. } => RowKind::Cancelled,
     };
     let bill = trip.and_then(|trip| trip.bill.as_ref());
+    let price = bill.map(Price::of_bill).unwrap_or_default();
+    let billed = bill::change(Price::default(), price, Account::Receivable, Account::Transfers);
     let mut row = Row {
         wait_s: trip.filter(|_| !booking.is_hail()).and_then(|trip| wait_s(booking, trip)),
         review: trip.and_then(|trip| trip.review),
-        ..correction_row(ride, kind, 0)
+        ..row(ride, kind, billed.amounts)
     };
-    if let Some(bill) = bill {
-        row.amounts.total_minor = signed(bill.total_minor());
-        row.amounts.driver_minor = signed(bill.driver_minor());
-    }
     if let Some(Bill::Ride { fare, distance_m, .. }) = bill {
-        row.amounts.tax_minor = signed(fare.tax_minor);
-        row.amounts.platform_minor = signed(fare.platform_minor);
         row.amounts.tip_minor = signed(fare.tip_minor);
         row.distance_m = Some(*distance_m);
     }
     row
+}
+
+/// Returns true if a driver has given up a trip. A rider who did not come is not their fault.
+pub fn is_cancelled_by_driver(trip: &Trip) -> bool {
+    let by = trip.transitions.last().map(|last| last.by);
+    trip.state == TripState::Cancelled && by == Some(Initiator::Driver) && !fare::is_no_show(trip)
 }
 
 /// Returns what a licensing authority wants to know of a job.
@@ -83,36 +90,91 @@ fn wait_s(booking: &Booking, trip: &Trip) -> Option<u32> {
     u32::try_from(came.at.since(wanted_at) / 1_000).ok()
 }
 
-/// Returns a row that changes what a ride has brought in. `change_minor` is negative for a refund.
-pub fn correction_row(ride: Ride, kind: RowKind, change_minor: i64) -> Row {
-    let amounts = Amounts { total_minor: change_minor, ..Amounts::default() };
-    Row { ride, kind, amounts, wait_s: None, distance_m: None, review: None, licensing: None }
+/// Returns a row that has only amounts.
+pub const fn row(ride: Ride, kind: RowKind, amounts: Amounts) -> Row {
+    Row {
+        ride,
+        kind,
+        amounts,
+        wait_s: None,
+        distance_m: None,
+        review: None,
+        licensing: None,
+        late_cash: None,
+        is_cancelled_by_driver: None,
+    }
 }
 
-/// Returns the row of a bill that the office has reduced by `minor`, of which its driver bears
-/// `driver_minor`.
-pub fn reduction_row(ride: Ride, minor: u64, driver_minor: u64) -> Row {
-    let mut row = correction_row(ride, RowKind::Correction, -signed(minor));
-    row.amounts.driver_minor = -signed(driver_minor);
-    row
+/// Returns the row of an adjustment that moves earnings between a driver and the firm. `None` for
+/// any other, which pays out or passes on what has its row already. `hold` names the trip of held
+/// earnings, and how that is paid.
+pub fn adjustment_row(
+    driver: &Driver,
+    adjustment: Adjustment,
+    hold: Option<(TripId, Collection)>,
+    at: WallMs,
+) -> Option<Row> {
+    let kind = match adjustment.kind {
+        AdjustmentKind::Credit => RowKind::Credit,
+        AdjustmentKind::Debit => RowKind::Debit,
+        AdjustmentKind::Withhold => RowKind::Withhold,
+        AdjustmentKind::Reduction => RowKind::Reduction,
+        AdjustmentKind::Payout
+        | AdjustmentKind::Deposit
+        | AdjustmentKind::Release
+        | AdjustmentKind::Tip
+        | AdjustmentKind::Raise
+        | AdjustmentKind::CashKept
+        | AdjustmentKind::Reversal => return None,
+    };
+    let (trip, collection) = hold.unwrap_or((TripId::from_raw(0), Collection::External));
+    let ride = Ride {
+        booking: BookingId::generate(driver.id.slot(), at, driver.id.to_raw()),
+        rider: RiderId::from_raw(0),
+        trip: Some((trip, driver.id)),
+        city: driver.city,
+        class: driver.vehicle.kind,
+        collection,
+        currency: adjustment.currency,
+    };
+    let driver_minor = earnings::owed_by(accounts::adjustment_posting(&adjustment).0);
+    Some(row(ride, kind, Amounts { driver_minor, ..Amounts::default() }))
 }
 
-/// Returns the row of a tip after the ride.
-pub fn tip_row(ride: Ride, minor: u64) -> Row {
-    let mut row = correction_row(ride, RowKind::Tip, signed(minor));
-    (row.amounts.driver_minor, row.amounts.tip_minor) = (signed(minor), signed(minor));
-    row
+/// Returns the trip of a row, and how it is paid. A credit or a debit has neither.
+pub fn trip_and_collection(row: &Row) -> (Option<TripId>, Option<Collection>) {
+    if matches!(row.kind, RowKind::Credit | RowKind::Debit) {
+        return (None, None);
+    }
+    (row.ride.trip.map(|(trip, _)| trip), Some(row.ride.collection))
+}
+
+/// Returns the cash that has come in with a row, and the office's part of it, in minor units.
+pub fn cash(row: &Row) -> (i64, i64) {
+    use RowKind::{Cancelled, Completed, NoShow, Replaced};
+    let is_ride = matches!(row.kind, Completed | Cancelled | NoShow | Replaced);
+    match row.late_cash {
+        Some((CashReceiver::Office, minor)) => (minor, minor),
+        Some((CashReceiver::Driver, minor)) => (minor, 0),
+        None if is_ride && row.ride.collection == Collection::CASH_PAID => {
+            (row.amounts.total_minor, 0)
+        }
+        None => (0, 0),
+    }
 }
 
 /// Returns true if a report has a row. Its time is not compared.
-pub fn matches(filter: &Filter, Row { ride, kind, review, .. }: &Row) -> bool {
+pub fn matches(filter: &Filter, row: &Row) -> bool {
+    let Row { ride, kind, review, .. } = row;
+    let (_, collection) = trip_and_collection(row);
+    let is_paid_by = |wanted: &Vec<Collection>| collection.is_some_and(|it| wanted.contains(&it));
     filter.scope.owns(ride.booking.slot())
         && ride.city == filter.city
         && filter.driver.is_none_or(|wanted| ride.trip.is_some_and(|(_, it)| it == wanted))
-        && filter.rider.is_none_or(|wanted| wanted == ride.rider)
+        && filter.rider.is_none_or(|wanted| wanted == ride.rider && !kind.is_adjustment())
         && filter.is_marked.is_none_or(|wanted| wanted == review.is_some())
         && filter.kind.is_none_or(|wanted| wanted == *kind)
-        && filter.collections.as_ref().is_none_or(|wanted| wanted.contains(&ride.collection))
+        && filter.collections.as_ref().is_none_or(is_paid_by)
 }
 
 /// Merges one page of each partition into a page of at most `max` lines (a k-way merge).
@@ -138,13 +200,19 @@ pub struct Sums {
     pub completed: u32,
     /// Cancellations and no-shows. A booking that was replaced counts only with its successor.
     pub cancelled: u32,
+    /// Trips that their drivers gave up, whether or not the booking was replaced.
+    pub cancelled_by_driver: u32,
     pub expired: u32,
     /// The total includes the later rows.
     pub amounts: Amounts,
-    /// The part of the later rows that the firm bears, and not its drivers.
+    /// What the total has beyond tax, commission and the drivers' part.
     pub corrections_minor: i64,
-    /// What drivers have collected in cash.
+    /// The part of the drivers' amount that staff have credited, debited or withheld.
+    pub adjustments_minor: i64,
+    /// What drivers and the office have collected in cash.
     pub cash_minor: i64,
+    /// The office's part of that.
+    pub office_cash_minor: i64,
     pub distance_m: u64,
     /// The sum of the waiting times in seconds, and their number.
     pub waits: (u64, u64),
@@ -160,19 +228,26 @@ impl Sums {
         add(&mut self.amounts.platform_minor, platform_minor);
         add(&mut self.amounts.driver_minor, driver_minor);
         add(&mut self.amounts.tip_minor, tip_minor);
+        add(&mut self.corrections_minor, total_minor - tax_minor - platform_minor - driver_minor);
+        let (cash_minor, office_cash_minor) = cash(row);
+        add(&mut self.cash_minor, cash_minor);
+        add(&mut self.office_cash_minor, office_cash_minor);
+        self.cancelled_by_driver += u32::from(row.is_cancelled_by_driver == Some(true));
         match row.kind {
             RowKind::Completed => self.completed += 1,
             RowKind::Cancelled | RowKind::NoShow => self.cancelled += 1,
             RowKind::Expired => self.expired += 1,
             RowKind::Replaced => {}
-            RowKind::Tip => return,
-            RowKind::Refund | RowKind::WriteOff | RowKind::Correction => {
-                add(&mut self.corrections_minor, total_minor - driver_minor);
-                return;
+            RowKind::Credit | RowKind::Debit | RowKind::Withhold => {
+                return add(&mut self.adjustments_minor, driver_minor);
             }
-        }
-        if row.ride.collection == Collection::CASH_PAID {
-            add(&mut self.cash_minor, total_minor);
+            RowKind::Refund
+            | RowKind::WriteOff
+            | RowKind::Correction
+            | RowKind::Tip
+            | RowKind::Raise
+            | RowKind::CashPayment
+            | RowKind::Reduction => return,
         }
         self.distance_m += u64::from(row.distance_m.unwrap_or(0));
         if let Some(wait_s) = row.wait_s {
@@ -191,13 +266,18 @@ mod tests {
     use super::*;
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
-    use proto::WallMs;
     use proto::record::daybook::{Line, Position};
 
     fn line(at: u64) -> Line {
         let (id, terms) = (samples::booking_id(at), samples::terms());
         let booking = Booking::new(id, samples::ada(), samples::details(), terms, WallMs(0));
-        Line { at: WallMs(at), row: booking_row(&booking, None), details: None, payment: None }
+        Line {
+            at: WallMs(at),
+            row: booking_row(&booking, None),
+            details: None,
+            payment: None,
+            paid_by: None,
+        }
     }
 
     proptest! {

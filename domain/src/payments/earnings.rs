@@ -10,14 +10,17 @@
 
 use crate::payments::accounts::{self, Posting};
 use proto::record::Driver;
-use proto::record::payments::{Account, Adjustment, AdjustmentKind, BalanceChange, Earning, Hold};
+use proto::record::payments::{
+    Account, Adjustment, AdjustmentKind, BalanceChange, Earning, EarningKind, Hold,
+};
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::Earned;
 use proto::{Code, TripId, WallMs};
+use std::collections::VecDeque;
 
-/// How many late tips a driver remembers. An outbox repeats a tip for seconds, or while its
-/// partition is down.
-const TIPPED_MAX: usize = 32;
+/// How many late tips a driver remembers, and how many other amounts that count once. An outbox
+/// repeats a message for seconds, or while its partition is down.
+const REMEMBERED_MAX: usize = 32;
 
 /// Holds what a trip has earned, or subtracts what the driver owes of its cash. `None` if others
 /// collect the fare.
@@ -32,23 +35,39 @@ pub fn earn(driver: &mut Driver, trip: TripId, earned: Earned, at: WallMs) -> Op
     Some(posting)
 }
 
-/// Credits a late tip, or lowers a hold to the driver's part of a reduced bill. `None` if the
-/// earning is a repeat, or changes no amount.
+/// Applies a message of a payer's partition. `None` if it is a repeat, or changes no amount. The
+/// driver's part of a bill can only lower its hold, so a release is final.
 pub fn revise(driver: &mut Driver, earning: Earning) -> Option<(Adjustment, Posting)> {
     let Earning { payment, minor, currency, .. } = earning;
-    let (kind, minor) = if payment.is_tip() {
-        if driver.tipped.contains(&payment.trip()) {
-            return None;
+    let kind = match earning.kind {
+        Some(EarningKind::CashKept) => AdjustmentKind::CashKept,
+        Some(EarningKind::Reversed) => AdjustmentKind::Reversal,
+        Some(EarningKind::Reduced) | None if payment.is_bill() => {
+            let mut holds = driver.holds.iter_mut();
+            let hold = holds.find(|it| it.trip == payment.trip() && it.minor > minor)?;
+            let minor = std::mem::replace(&mut hold.minor, minor) - minor;
+            let kind = AdjustmentKind::Reduction;
+            return Some(post(driver, Adjustment { kind, minor, currency }));
         }
-        driver.tipped.truncate(TIPPED_MAX - 1);
-        driver.tipped.push_front(payment.trip());
-        (AdjustmentKind::Tip, minor)
-    } else {
-        let hold =
-            driver.holds.iter_mut().find(|it| it.trip == payment.trip() && it.minor > minor)?;
-        (AdjustmentKind::Reduction, std::mem::replace(&mut hold.minor, minor) - minor)
+        Some(EarningKind::Reduced) | None if payment.is_tip() => AdjustmentKind::Tip,
+        Some(EarningKind::Reduced) | None => AdjustmentKind::Raise,
     };
-    Some(post(driver, Adjustment { kind, minor, currency }))
+    let is_new = if kind == AdjustmentKind::Tip {
+        remember(&mut driver.tipped, payment.trip())
+    } else {
+        remember(driver.posted.get_or_insert_default(), (payment, kind))
+    };
+    is_new.then(|| post(driver, Adjustment { kind, minor, currency }))
+}
+
+/// Returns false if a message is among the recent ones, and otherwise adds it to them.
+fn remember<T: PartialEq>(recent: &mut VecDeque<T>, message: T) -> bool {
+    if recent.contains(&message) {
+        return false;
+    }
+    recent.truncate(REMEMBERED_MAX - 1);
+    recent.push_front(message);
+    true
 }
 
 /// Changes the balance. Returns the amount and its posting.
@@ -68,7 +87,10 @@ pub fn adjust(driver: &mut Driver, change: BalanceChange) -> Result<(Adjustment,
                 AdjustmentKind::Release
                 | AdjustmentKind::Withhold
                 | AdjustmentKind::Reduction
-                | AdjustmentKind::Tip => return Err(Code::BadRequest),
+                | AdjustmentKind::Tip
+                | AdjustmentKind::Raise
+                | AdjustmentKind::CashKept
+                | AdjustmentKind::Reversal => return Err(Code::BadRequest),
                 AdjustmentKind::Credit
                 | AdjustmentKind::Debit
                 | AdjustmentKind::Payout

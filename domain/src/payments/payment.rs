@@ -12,6 +12,9 @@
 //! command in the log wins, because a payment never returns to "waiting". A wallet pays at once, so
 //! it skips "processing".
 //!
+//! A wallet's payment can also wait for another region, as a
+//! [`SharedBill`](proto::record::payments::SharedBill).
+//!
 //! A successful charge is accepted even if it belongs to an earlier attempt, because a payment
 //! intent succeeds only once. A payment that is paid or written off moves to the archive, and never
 //! changes again.
@@ -21,15 +24,16 @@
 //! update the driver's balance. An unpaid fare waits for the office instead of failing, unless a
 //! card would have been charged with it at once.
 
+use crate::payments::bill::Price;
 use crate::payments::wallet;
 use crate::pricing::collect::Action;
 use crate::pricing::fare::{self, rounding_step};
-use crate::replay::Rules;
+use crate::replay::{self, Rules};
 use proto::record::payments::{
     Card, Charge, Collection, Failure, Payment, PaymentState, RefundState, Refunds, Returned,
     Standing, UNPAID_MAX, Unpaid, Wait,
 };
-use proto::record::pricing::fare::{Bill, Currency};
+use proto::record::pricing::fare::{Bill, Breakdown, Currency};
 use proto::record::{Booking, Rider, Trip};
 use proto::time::LogTime;
 use proto::{Code, PaymentId, WallMs};
@@ -40,6 +44,8 @@ const OBJECTIONS_MAX: usize = 20;
 /// How long a payment can be refunded, in milliseconds: 120 days, the usual deadline for
 /// chargebacks.
 pub const REFUNDABLE_MS: u64 = 120 * 24 * 60 * 60 * 1_000;
+/// How long a payer can accept a raise, in milliseconds.
+pub const RAISE_TTL_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// A rider with this many bills that await approval can't book by card or wallet. Such bills are
 /// not debts yet. So without a limit, a rider could keep riding without paying, by booking short
 /// rides and going so far that each bill needs approval.
@@ -123,7 +129,18 @@ pub fn open(
         collection: trip.collection,
         objected_at: None,
         objection: None,
+        breakdown: None,
+        raise_reason: None,
+        billed_in: None,
     })
+}
+
+/// Gives a payment the parts of its amount, unless it has them. `billed` are those of its bill,
+/// which the office may have reduced since.
+pub fn set_breakdown(payment: &mut Payment, billed: Breakdown) {
+    let bill = Price { total_minor: payment.billed_minor.cast_signed(), parts: billed };
+    let reduction_minor = payment.billed_minor - payment.total_minor;
+    payment.breakdown.get_or_insert_with(|| bill.reduced(reduction_minor, 0).parts);
 }
 
 /// Returns the state in which the collection of a payment begins.
@@ -159,10 +176,13 @@ fn end_wait(payment: &mut Payment, saved_card: Option<&Card>, at: WallMs) {
 }
 
 /// Returns when the leader must act for a payment: to charge a bill whose notice period has ended,
-/// or to write off a failed tip.
+/// or to write off a failed tip or a raise that has lapsed.
 pub fn deadline(payment: &Payment) -> Option<WallMs> {
     if let PaymentState::Waiting(Wait::Notice { charge_at }) = payment.state {
         return Some(charge_at);
+    }
+    if payment.id.is_raise() && payment.state != PaymentState::Processing {
+        return Some(payment.opened_at.plus_ms(RAISE_TTL_MS));
     }
     let is_failed_tip = payment.id.is_tip() && matches!(payment.state, PaymentState::Failed(_));
     is_failed_tip.then(|| payment.tried_at.plus_ms(FAILED_TIP_TTL_MS))
@@ -201,6 +221,7 @@ pub(crate) fn object_to_bill(
         }
         PaymentState::Failed(_)
         | PaymentState::Processing
+        | PaymentState::AwaitsRegion
         | PaymentState::Paid
         | PaymentState::WrittenOff => return Err(Code::BillDecided),
     }
@@ -225,7 +246,7 @@ fn with_reason(earlier: &str, reason: &str) -> Result<String, Code> {
 /// due, and `AMOUNT_NOT_ROUND`.
 pub fn check_settlement(payment: &Payment, minor: u64) -> Result<(), Code> {
     let is_open = matches!(payment.state, PaymentState::Waiting(_) | PaymentState::Failed(_));
-    if !is_open || payment.id.is_tip() {
+    if !is_open || !payment.id.is_bill() {
         return Err(Code::BillDecided);
     }
     if minor > payment.total_minor {
@@ -234,12 +255,21 @@ pub fn check_settlement(payment: &Payment, minor: u64) -> Result<(), Code> {
     check_round(payment.currency, minor)
 }
 
-/// Sets what the payer is to pay, and reduces the driver's part in proportion. A bill that awaited
+/// The office's decision about a bill, in minor units.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Settlement {
+    /// What the payer is to pay.
+    pub minor: u64,
+    /// The part of the reduction that removes extras.
+    pub extras_minor: u64,
+}
+
+/// Sets what the payer is to pay, and [reduces](Price::reduced) its parts. A bill that awaited
 /// approval is then collected, and a failed bill remains a debt. An amount of 0 writes the bill
 /// off. The caller must first cancel any payment intent at the provider, and pass it as `intent`.
 pub fn settle_bill(
     payment: &mut Payment,
-    minor: u64,
+    Settlement { minor, extras_minor }: Settlement,
     saved_card: Option<&Card>,
     intent: Option<&str>,
     at: WallMs,
@@ -248,9 +278,18 @@ pub fn settle_bill(
     if payment.intent.as_deref() != intent {
         return Err(Code::Retry);
     }
-    let share =
-        u128::from(payment.driver_minor) * u128::from(minor) / u128::from(payment.total_minor);
-    payment.driver_minor = u64::try_from(share).unwrap_or(minor);
+    let (price, reduction_minor) = (Price::of_payment(payment), payment.total_minor - minor);
+    if extras_minor > reduction_minor.min(price.parts.extras_minor) {
+        return Err(Code::InvalidExtras);
+    }
+    payment.driver_minor = match &mut payment.breakdown {
+        Some(parts) => {
+            *parts = price.reduced(reduction_minor, extras_minor).parts;
+            // A settlement without a breakdown may have rounded the driver's part down.
+            parts.driver_minor(minor).min(payment.driver_minor)
+        }
+        None => replay::bills::driver_share(payment, minor),
+    };
     (payment.total_minor, payment.intent) = (minor, None);
     payment.objected_at = None;
     if minor == 0 {
@@ -305,6 +344,9 @@ pub fn pay_again(
     cancelled: Option<&str>,
     at: WallMs,
 ) -> Result<(), Code> {
+    if payment.state == PaymentState::AwaitsRegion {
+        return Ok(());
+    }
     if matches!(payment.state, PaymentState::Waiting(_))
         && payment.collection != Collection::NOT_PAID
     {
@@ -344,9 +386,9 @@ pub fn write_off(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Res
     Ok(())
 }
 
-/// Marks a payment as paid in cash at the office. The caller must first cancel any payment intent
-/// at the provider, and pass it as `intent`. The payment forgets its card, so that a refund is in
-/// cash too.
+/// Marks a payment as paid in cash. The caller must first cancel any payment intent at the
+/// provider, and pass it as `intent`. The payment forgets its card, so that a refund is in cash
+/// too.
 pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Result<(), Code> {
     if payment.intent.as_deref() != intent {
         return Err(Code::Retry);
@@ -366,7 +408,9 @@ pub fn update_unpaid(rider: &mut Rider, payment: &Payment) {
         PaymentState::Paid | PaymentState::WrittenOff => {
             return rider.unpaid.retain(|unpaid| unpaid.payment != id);
         }
-        _ if id.is_tip() => Standing::Tip,
+        _ if id.is_tip() => Standing::NoDebt,
+        _ if id.is_raise() => Standing::Raise,
+        PaymentState::AwaitsRegion => Standing::NoDebt,
         PaymentState::Waiting(_) if payment.collection == Collection::NOT_PAID => {
             Standing::UncheckedCash
         }
@@ -386,7 +430,7 @@ pub fn has_debt(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     let is_overdue = |unpaid: &Unpaid| match unpaid.standing {
         Standing::Debt => true,
         Standing::Charging { since } => now.since(since) > grace_ms,
-        Standing::Waiting | Standing::UncheckedCash | Standing::Tip => false,
+        Standing::Waiting | Standing::UncheckedCash | Standing::NoDebt | Standing::Raise => false,
     };
     // The first may be a driver's mistake or lie. But a rider must not go on riding for nothing.
     let unchecked = rider.unpaid.iter().filter(|it| it.standing == Standing::UncheckedCash);
@@ -407,11 +451,13 @@ pub fn check_unpaid_limit(rider: &Rider) -> Result<(), Code> {
     Err(if has_too_many_waiting(rider) { Code::BillsWaiting } else { Code::PaymentDue })
 }
 
-/// Begins a refund of a payment. `known` are its refunds so far.
+/// Begins a refund of a payment. `known` are its refunds so far, and `extras_minor` is the part of
+/// the amount that is for extras.
 pub fn start_refund(
     known: Option<&Refunds>,
     payment: &Payment,
     minor: Option<u64>,
+    extras_minor: Option<u64>,
     now: WallMs,
 ) -> Result<Refunds, Code> {
     let paid_at = payment.settled_at.filter(|_| payment.state == PaymentState::Paid);
@@ -422,17 +468,24 @@ pub fn start_refund(
     if known.is_some_and(|known| known.state == RefundState::Processing) {
         return Err(Code::RefundProcessing);
     }
-    let known = known.copied().unwrap_or_else(|| no_refunds(payment));
+    let mut known = known.copied().unwrap_or_else(|| no_refunds(payment));
+    known.breakdown = known.breakdown.or(payment.breakdown);
     let returned_minor = known.refunded_minor.saturating_add(known.disputed_minor);
-    let left_minor = payment.total_minor.saturating_sub(returned_minor);
+    let left_minor = known.paid_minor.saturating_sub(returned_minor);
     let minor = minor.unwrap_or(left_minor);
     if minor == 0 || minor > left_minor {
         return Err(Code::RefundTooLarge);
     }
     check_round(payment.currency, minor)?;
+    let paid_extras_minor = known.breakdown.map_or(0, |parts| parts.extras_minor);
+    let left_extras_minor = paid_extras_minor - known.refunded_extras_minor.unwrap_or(0);
+    if extras_minor.is_some_and(|extras| extras > minor.min(left_extras_minor)) {
+        return Err(Code::InvalidExtras);
+    }
     Ok(Refunds {
         number: known.number.saturating_add(1),
         minor,
+        extras_minor,
         state: RefundState::Processing,
         ..known
     })
@@ -457,6 +510,10 @@ pub fn no_refunds(payment: &Payment) -> Refunds {
         minor: 0,
         state: RefundState::Refused,
         ride: payment.ride(),
+        breakdown: payment.breakdown,
+        refunded_extras_minor: None,
+        extras_minor: None,
+        raises: None,
     }
 }
 
@@ -467,7 +524,13 @@ pub fn reconcile_refunds(current: Refunds, at_lookup: &Refunds, returned: Return
     let is_comparable = current == *at_lookup && at_lookup.state != RefundState::Processing;
     let refunded_minor =
         if is_comparable { returned.refunded_minor } else { current.refunded_minor };
-    Refunds { refunded_minor, disputed_minor: returned.disputed_minor, ..current }
+    Refunds {
+        refunded_minor,
+        disputed_minor: returned.disputed_minor,
+        // A refund that has failed does not say whether it was for extras.
+        refunded_extras_minor: current.refunded_extras_minor.map(|it| it.min(refunded_minor)),
+        ..current
+    }
 }
 
 /// Stores the provider's decision about a refund. Returns true if this call has completed the
@@ -481,6 +544,9 @@ pub fn settle_refund(refunds: &mut Refunds, number: u16, refunded: bool) -> bool
         return false;
     }
     refunds.refunded_minor += refunds.minor;
+    if let Some(minor) = refunds.extras_minor {
+        *refunds.refunded_extras_minor.get_or_insert(0) += minor;
+    }
     refunds.state = RefundState::Refunded;
     true
 }
@@ -508,7 +574,8 @@ mod tests {
             settled_at: Some(WallMs(1)),
             ..samples::payment()
         };
-        let refund = |minor| start_refund(None, &paid, Some(minor), WallMs(2)).map(|it| it.minor);
+        let refund =
+            |minor| start_refund(None, &paid, Some(minor), None, WallMs(2)).map(|it| it.minor);
         assert_eq!([refund(125), refund(120)], [Err(Code::AmountNotRound), Ok(120)]);
     }
 }

@@ -224,8 +224,9 @@ pub enum ProviderError {
     /// The amount is below the least that the provider charges.
     #[error("the provider does not charge so small an amount")]
     TooSmall,
-    /// The provider responded that it failed (status 5xx). It may return the same response for the
-    /// same idempotency key, so a repeat needs another one.
+    /// The provider responded that it failed (status 5xx), or that the account has a problem. It
+    /// may return the same response for the same idempotency key, and may still execute a request
+    /// that has failed.
     #[error("the provider failed: {0}")]
     Failed(String),
     /// No response came in time. The request may still take effect.

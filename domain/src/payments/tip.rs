@@ -6,7 +6,7 @@
 use crate::payments::{payment, wallet};
 use crate::pricing::fare;
 use proto::record::payments::{Collection, UNPAID_MAX};
-use proto::record::pricing::fare::Fare;
+use proto::record::pricing::fare::{Breakdown, Fare};
 use proto::record::{Payment, Rider};
 use proto::{Code, PaymentId, WallMs};
 
@@ -60,6 +60,8 @@ pub fn open(
         intent: None,
         attempt: 1,
         opened_at: now,
+        breakdown: ride.breakdown.map(|_| Breakdown::default()),
+        raise_reason: None,
         ..*ride
     };
     payment::begin_collection(&mut tip, now);

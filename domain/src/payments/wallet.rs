@@ -7,13 +7,15 @@
 //! into a payout with a large tip.
 
 use crate::payments::accounts::signed;
-use crate::pricing::collect;
-use proto::record::payments::{Account, Method, Signature};
+use proto::record::payments::{Account, Signature};
 use proto::record::pricing::fare::Currency;
 use proto::record::wallet::{Cause, Wallet, WalletChange};
-use proto::record::{Booking, Payment, Rider};
-use proto::{Code, RiderId, WallMs};
+use proto::record::{Payment, Rider};
+use proto::{Code, RiderId, TripId, WallMs};
 
+/// How long a wallet remembers a bill of another region, in milliseconds. A region that was away
+/// for over 90 days cannot return, and so repeats nothing.
+const PAID_ELSEWHERE_TTL_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
 /// How many idempotency keys of credits and debits a wallet keeps. The rider's own requests can
 /// push a key out of the idempotency table, and a gateway's retry would then credit them twice.
 const IDEMPOTENCY_KEYS_MAX: usize = 32;
@@ -37,6 +39,7 @@ impl Movement {
             Cause::Credit(_) | Cause::Debit(_) => Account::Funding,
             Cause::WriteOff(_) => Account::Losses,
             Cause::Bill(_) | Cause::Tip(_) => Account::Receivable,
+            Cause::BillElsewhere(_) => Account::Regions,
             Cause::Refund(_) => Account::Corrections,
             Cause::SharePaid(_) | Cause::ShareReceived(_) | Cause::ShareReturned(_) => {
                 Account::Transfers
@@ -115,21 +118,22 @@ pub fn bill(wallet: &mut Wallet, payment: &Payment) -> Movement {
     Movement { rider: payer, cause, change_minor: -signed(total_minor), currency }
 }
 
-/// Chooses how a wallet ride is paid that comes from another region or from a phone, because
-/// balances stay in their region: by the wallet here if that covers it, then by a saved card within
-/// the allowance, then in cash. Returns true if the method has changed.
-pub fn choose_local_method(booking: &mut Booking, rider: &Rider, now: WallMs) -> bool {
-    let quote = &mut booking.quote;
-    let is_reserved = rider.wallet.reserved.iter().any(|it| it.booking == booking.id);
-    let is_covered = covers(&rider.wallet, quote.tariff.currency, booking.reserve_minor).is_ok();
-    if booking.method != Method::Wallet || is_reserved || is_covered {
-        return false;
+/// Returns the movement that pays a bill of another region. `None` if the wallet has paid it.
+pub fn bill_elsewhere(
+    rider: &mut Rider,
+    trip: TripId,
+    minor: u64,
+    currency: Currency,
+    now: WallMs,
+) -> Option<Movement> {
+    let paid = rider.wallet.paid_elsewhere.get_or_insert_default();
+    if paid.iter().any(|(known, _)| *known == trip) {
+        return None;
     }
-    let is_allowed = quote.total_minor <= collect::allowance_left(rider, &quote.tariff, now);
-    booking.method = if rider.card.is_some() && is_allowed { Method::Card } else { Method::Cash };
-    quote.is_accepted = false; // The rider has accepted no charge to their card.
-    booking.reserve_minor = 0;
-    true
+    paid.retain(|(_, at)| now.since(*at) <= PAID_ELSEWHERE_TTL_MS);
+    paid.push((trip, now));
+    let cause = Cause::BillElsewhere(trip);
+    Some(Movement { rider: rider.id, cause, change_minor: -signed(minor), currency })
 }
 
 /// Changes a balance, and returns the new one. Unless that is a debt, all trips in its currency are

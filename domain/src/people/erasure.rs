@@ -87,14 +87,14 @@ pub fn anonymise_trip(trip: &mut Trip) {
     }
 }
 
-/// Returns what the books keep of a payment after the erasure of its payer: all but the card.
+/// Returns what the books keep of a payment after the erasure of its payer: all but card and texts.
 pub fn anonymous_payment(mut payment: Payment) -> Payment {
     if let Some(card) = &mut payment.card {
         for detail in [&mut card.customer, &mut card.method, &mut card.brand, &mut card.last4] {
             detail.clear();
         }
     }
-    payment.objection = None;
+    (payment.objection, payment.raise_reason) = (None, None);
     payment
 }
 

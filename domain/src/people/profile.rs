@@ -3,6 +3,7 @@
 use crate::rides::driver;
 use proto::record::command::{DriverChanges, RiderChanges};
 use proto::record::events::event::EventKind;
+use proto::record::rides::rider::HistoryStart;
 use proto::record::{Driver, Initiator, Phone, Rider, Vehicle};
 use proto::{Code, WallMs};
 
@@ -49,7 +50,7 @@ pub fn replaces_phone(old: Option<&Phone>, new: Option<&Phone>, home: Option<u16
 }
 
 /// Changes the named details of a rider.
-pub fn change_rider(rider: &mut Rider, changes: RiderChanges) {
+pub fn change_rider(rider: &mut Rider, changes: RiderChanges, now: WallMs) {
     let RiderChanges {
         name,
         phone,
@@ -60,7 +61,15 @@ pub fn change_rider(rider: &mut Rider, changes: RiderChanges) {
         account,
         daily_allowance_minor,
         calling_code: _,
+        hides_history,
     } = changes;
+    if hides_history == Some(true) {
+        let mut open = Vec::from_iter(rider.bookings());
+        open.sort_unstable_by(|a, b| b.cmp(a));
+        // The request for a rating would name the last trip.
+        rider.last_trip.iter_mut().for_each(|last| last.rated_by_rider = true);
+        rider.history_start = Some(Box::new(HistoryStart { at: now, open }));
+    }
     let profile = &mut rider.profile;
     profile.phone = phone.unwrap_or(profile.phone.take());
     profile.pin = pin.unwrap_or(profile.pin);
@@ -70,6 +79,18 @@ pub fn change_rider(rider: &mut Rider, changes: RiderChanges) {
     profile.daily_allowance_minor = daily_allowance_minor.unwrap_or(profile.daily_allowance_minor);
     rider.name = name.unwrap_or_else(|| std::mem::take(&mut rider.name));
     rider.tier = tier.unwrap_or(rider.tier);
+}
+
+/// How many former licence numbers a driver keeps. A licence is renewed every few years.
+const FORMER_LICENCES_MAX: usize = 16;
+
+/// Remembers a licence number that a driver has had until now, unless they still have it.
+pub fn keep_former_licence(driver: &mut Driver, before: Option<String>, now: WallMs) {
+    if let Some(number) = before.filter(|it| driver.profile.licence.as_ref() != Some(it)) {
+        let former = driver.former_licences.get_or_insert_default();
+        former.drain(..former.len().saturating_sub(FORMER_LICENCES_MAX - 1));
+        former.push((now, number));
+    }
 }
 
 /// Changes the named details of a driver.

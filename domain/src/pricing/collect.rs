@@ -11,7 +11,8 @@
 //!    price.
 //! 4. These automatic charges never take more than a daily allowance beyond the prices that the
 //!    payer accepted.
-//! 5. The office settles what remains.
+//! 5. The office settles what remains. It can also raise a bill, but only the payer can accept
+//!    that.
 //!
 //! "The quote" is the payer's [baseline](proto::record::pricing::fare::Quote::baseline), and their
 //! tip counts in no rule. For example, a rider books 1 km for 6.42 and rides 15 km for 25.38. That
@@ -96,7 +97,7 @@ fn unaccepted_minor(trip: &Trip, bill: Bill) -> u64 {
     let billed_minor = match bill {
         Bill::Ride { fare, .. } => fare.total_minor - fare.tip_minor,
         Bill::Cancellation { .. } if !is_ended_by_staff => return 0,
-        Bill::Cancellation { fee_minor } | Bill::NoShow { fee_minor } => fee_minor,
+        Bill::Cancellation { fee_minor, .. } | Bill::NoShow { fee_minor, .. } => fee_minor,
     };
     let accepted_minor = trip.quote.baseline().price_minor.filter(|_| trip.quote.is_accepted);
     billed_minor.saturating_sub(accepted_minor.unwrap_or(0))

@@ -127,7 +127,7 @@ pub fn quoted_fare(quote: &Quote) -> Fare {
 
 /// Splits a fixed, agreed or taximeter price into subtotal and tax. Such a price includes tax,
 /// whatever the tariff says.
-fn fare_from_total(tariff: &Tariff, minor: u32, moving_ms: u64) -> Fare {
+pub(crate) fn fare_from_total(tariff: &Tariff, minor: u32, moving_ms: u64) -> Fare {
     let lines = Fare { agreed_minor: minor.into(), tax_included: true, ..Fare::default() };
     with_totals(tariff, lines, Some(minor.into()), moving_ms)
 }
@@ -242,17 +242,25 @@ pub fn bill(trip: &Trip) -> Option<Bill> {
         }
         TripState::Cancelled if is_no_show(trip) => {
             let fee_minor = trip.quote.tariff.cancel_fee_minor.into();
-            (fee_minor > 0 && !is_start_code_locked(trip)).then_some(Bill::NoShow { fee_minor })
+            (fee_minor > 0 && !is_start_code_locked(trip))
+                .then_some(Bill::NoShow { fee_minor, tax_minor: None })
         }
         TripState::Cancelled => {
             let since_assigned_ms = ended.at.since(trip.transitions.first()?.at);
             let fee_minor = cancellation_fee(&trip.quote.tariff, ended.by, since_assigned_ms);
             (!is_start_code_locked(trip) && fee_minor > 0)
-                .then_some(Bill::Cancellation { fee_minor })
+                .then_some(Bill::Cancellation { fee_minor, tax_minor: None })
         }
         TripState::Assigned | TripState::Arrived | TripState::InProgress | TripState::Paused => {
             None
         }
+    }
+}
+
+/// Notes the tax that a fee includes.
+pub(crate) fn add_fee_tax(bill: &mut Bill, tariff: &Tariff) {
+    if let Bill::Cancellation { tax_minor, .. } | Bill::NoShow { tax_minor, .. } = bill {
+        *tax_minor = Some(fare_from_total(tariff, tariff.cancel_fee_minor, 0).tax_minor);
     }
 }
 

@@ -9,6 +9,7 @@
 //! To change what a command does, add a switch here, and keep the old behaviour for when it is off.
 //! `tests/replay` has frozen logs that show whether you did.
 
+pub(crate) mod bills;
 pub(crate) mod refusals;
 pub(crate) mod region_change;
 
@@ -54,6 +55,24 @@ pub(crate) struct Rules {
     pub(crate) keeps_all_objections: bool,
     /// A row of the daybook has the car and the call taker, instead of only the rider's records.
     pub(crate) stores_licensing_in_rows: bool,
+    /// A payment knows its tax and commission, so that corrections change them, instead of
+    /// leaving them as billed.
+    pub(crate) breaks_down_payments: bool,
+    /// The words of an objection are erased with their payer, instead of only if they had a card.
+    pub(crate) seals_objections: bool,
+    /// A fee includes tax, instead of going to the driver as a whole.
+    pub(crate) taxes_fees: bool,
+    /// The fee of a cash ride waits for the office if its rider has no card, instead of failing.
+    pub(crate) keeps_cancelled_rides_in_cash: bool,
+    /// The daybook has late cash, adjustments and drivers' cancellations, instead of no trace.
+    pub(crate) lists_all_money: bool,
+    /// A bill waits for the region of its wallet and for the one where its trip began, instead of
+    /// being collected here in any case.
+    pub(crate) shares_bills_across_regions: bool,
+    /// A ride for later moves its rider to the end of the change feed, instead of staying here.
+    pub(crate) copies_rides_for_later: bool,
+    /// A driver keeps their former licence numbers, instead of only today's.
+    pub(crate) keeps_former_licences: bool,
 }
 
 impl Rules {
@@ -78,6 +97,14 @@ impl Rules {
             keeps_all_notes: level >= Level::FOURTH,
             keeps_all_objections: level >= Level::FOURTH,
             stores_licensing_in_rows: level >= Level::FOURTH,
+            breaks_down_payments: level >= Level::FOURTH,
+            seals_objections: level >= Level::FOURTH,
+            taxes_fees: level >= Level::FOURTH,
+            keeps_cancelled_rides_in_cash: level >= Level::FOURTH,
+            lists_all_money: level >= Level::FOURTH,
+            shares_bills_across_regions: level >= Level::FOURTH,
+            copies_rides_for_later: level >= Level::FOURTH,
+            keeps_former_licences: level >= Level::FOURTH,
         }
     }
 }

@@ -83,6 +83,8 @@ pub fn new_driver(details: Registration) -> Driver {
         holds: Vec::new(),
         tipped: VecDeque::new(),
         adjustments: 0,
+        posted: None,
+        former_licences: None,
     }
 }
 

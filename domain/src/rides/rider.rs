@@ -49,6 +49,7 @@ pub fn new_rider(
         scheduled: Vec::new(),
         beside: Vec::new(),
         wallet: Wallet::default(),
+        history_start: None,
     }
 }
 

@@ -39,7 +39,6 @@ use proto::record::Initiator;
 use proto::record::Reason;
 use proto::record::command::{CarLocation, CodeRule, TripRules, TripStep};
 use proto::record::events::event::EventKind;
-use proto::record::payments::Collection;
 use proto::record::people::party::Pin;
 use proto::record::rides::booking::{Booking, Offer, OfferState};
 use proto::record::rides::delivery::{Handover, Proof, ProofRule};
@@ -262,11 +261,6 @@ pub fn step(
     if to.is_over() {
         backdating::finish_meter(trip);
         trip.bill = fare::bill(trip);
-    }
-    if to == TripState::Cancelled && trip.collection == Collection::CASH_DUE {
-        // Charge any cancellation fee to the card, because the driver will not meet the rider to
-        // collect cash.
-        trip.collection = Collection::Card;
     }
     Ok(())
 }

@@ -149,7 +149,11 @@ impl Partition {
     /// Refunds a part of the last ride.
     fn refund(&mut self, minor: u64) -> Outcome {
         let payment: Payment = self.read(Key::Payment(PaymentId::of(trip_id(self.bookings))));
-        self.apply(Command::StartRefund { payment: Box::new(payment), minor: Some(minor) })
+        self.apply(Command::StartRefund {
+            payment: Box::new(payment),
+            minor: Some(minor),
+            extras_minor: None,
+        })
     }
 
     fn rows(&self) -> Vec<Row> {
@@ -168,12 +172,12 @@ impl Partition {
     /// Returns true if each booking has one ride row, and the rows have the money of the accounts.
     fn is_complete(&self) -> bool {
         let mut rides = self.rows();
-        rides.retain(|row| !matches!(row.kind, RowKind::Refund | RowKind::WriteOff));
         let mut sums = Sums::default();
         rides
             .iter()
             .filter(|row| row.ride.collection != Collection::External)
             .for_each(|row| sums.add(row));
+        rides.retain(|row| !matches!(row.kind, RowKind::WriteOff | RowKind::Withhold));
         let posted = [Account::Revenue, Account::Tax].map(|account| -self.account(account));
         rides.iter().map(|row| row.ride.booking).eq((1..=self.bookings).map(booking_id))
             && [sums.amounts.platform_minor, sums.amounts.tax_minor] == posted

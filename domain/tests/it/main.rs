@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "an unreadable record or script must fail its test")]
 
 mod bills;
+mod books;
 mod daybook;
 mod debts;
 mod golden;

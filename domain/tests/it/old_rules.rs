@@ -2,7 +2,7 @@
 
 use domain::machine::{Machine, system};
 use proto::machine::{Level, StateMachine};
-use proto::record::command::{Command, Outcome, RiderChanges, TripStep};
+use proto::record::command::{Command, DriverChanges, Outcome, RiderChanges, TripStep};
 use proto::record::daybook::Row;
 use proto::record::logins::{Digest, Logins, LoginsChange, Person};
 use proto::record::payments::{Charge, Failure, Method};
@@ -10,7 +10,9 @@ use proto::record::people::notes::Notes;
 use proto::record::people::party::Party;
 use proto::record::rides::booking::{BookingDetails, BookingOrigin, Schedule, Terms};
 use proto::record::rides::trip::{Ending, PickupObservation};
-use proto::record::{Booking, BookingState, Initiator, Key, Payment, Phone, Place, Reason, Trip};
+use proto::record::{
+    Booking, BookingState, Driver, Initiator, Key, Payment, Phone, Place, Reason, Trip,
+};
 use proto::{Code, PaymentId, WallMs, codec};
 use samples::{ada, booking_id, dee, nth_offer, trip_id};
 use serde::de::DeserializeOwned;
@@ -89,7 +91,7 @@ fn a_debtor_may_object_from_level_2() {
     let refusals = around(Level::SECOND, |mut it| {
         let payment = it.owe_a_fare();
         let refusal = it.apply(Command::ObjectToBill { payment, reason: None }).err();
-        it.does(Command::RecordCash { payment, intent: None });
+        it.does(Command::RecordCash { payment, intent: None, receiver: None });
         refusal
     });
     assert_eq!(refusals, [Some(Code::BillDecided), None, None]);
@@ -185,6 +187,19 @@ fn no_note_displaces_another_from_level_4() {
         it.read::<Notes>(Key::Notes(party)).unwrap().0.len()
     });
     assert_eq!(kept, [100, 101, 101]);
+}
+
+#[test]
+fn a_former_licence_is_kept_from_level_4() {
+    let kept = around(Level::FOURTH, |mut it| {
+        for number in ["PHD 1", "PHD 2", "PHD 2"] {
+            let changes =
+                DriverChanges { licence: Some(Some(number.into())), ..Default::default() };
+            it.does(Command::ChangeDriver { driver: dee(), changes, by: Initiator::System });
+        }
+        it.read::<Driver>(Key::Driver(dee())).unwrap().former_licences.map(|all| all.len())
+    });
+    assert_eq!(kept, [None, Some(1), Some(1)]);
 }
 
 #[test]

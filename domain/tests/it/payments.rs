@@ -126,7 +126,11 @@ impl Model {
             13 => {
                 let Some(payment) = self.archive.get(&payment_id) else { return };
                 let minor = Some(u64::from(number) * 50);
-                Command::StartRefund { payment: Box::new(payment.clone()), minor }
+                Command::StartRefund {
+                    payment: Box::new(payment.clone()),
+                    minor,
+                    extras_minor: None,
+                }
             }
             14 => Command::SettleRefund { payment: payment_id, number, refunded: true },
             15 => {
@@ -192,7 +196,8 @@ proptest! {
         };
         let refunded = i64::try_from(model.refunded_minor).unwrap();
         prop_assert_eq!(model.sum(Account::Provider), total(PaymentState::Paid) - refunded);
-        prop_assert_eq!(model.sum(Account::Losses), total(PaymentState::WrittenOff));
+        let lost = model.archive.values().filter(|it| it.state == PaymentState::WrittenOff);
+        prop_assert_eq!(model.sum(Account::Losses), lost.map(|it| it.driver_minor.cast_signed()).sum::<i64>());
         prop_assert_eq!(model.balance(), -(model.sum(Account::Drivers) + model.sum(Account::Held)));
         prop_assert_eq!(model.balance(), model.earned_minor);
     }

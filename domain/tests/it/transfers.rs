@@ -158,14 +158,14 @@ fn a_waiting_booking_resumes_its_search_with_its_age_wherever_it_ends_up() {
 }
 
 #[test]
-fn a_wallet_ride_is_paid_otherwise_where_the_wallet_is_empty() {
+fn a_wallet_ride_stays_one_where_the_wallet_is_empty() {
     let payment = PaymentTerms { method: Method::Wallet, grace_ms: 0, reserve_minor: 0 };
     let sent = Region::with_booking(Terms { payment, ..samples::terms() }).begin(2).unwrap();
     let mut two = Region::new();
     two.adopt(&Booking { reserve_minor: 1_000, ..sent });
     two.open();
     let booking = two.booking().unwrap();
-    assert_eq!((booking.state, booking.method), (BookingState::Open, Method::Cash));
+    assert_eq!((booking.state, booking.method), (BookingState::Open, Method::Wallet));
 }
 
 #[test]

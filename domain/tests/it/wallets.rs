@@ -7,14 +7,13 @@ use domain::payments::{accounts, split, wallet};
 use domain::phone_backup::ride_copy;
 use proptest::prelude::*;
 use proto::machine::StateMachine;
-use proto::record::command::{Command, Outcome, RiderChanges};
-use proto::record::payments::Collection;
+use proto::record::command::{Command, Outcome};
 use proto::record::payments::{Account, Accounts, Method, Signature};
 use proto::record::people::party::{Party, Tombstone};
 use proto::record::pricing::fare::Currency;
 use proto::record::wallet::{Share, Wallet, WalletChange};
 use proto::record::{Key, Payment, Rider, Trip};
-use proto::{Code, PaymentId, RegionId, RiderId, WallMs, codec};
+use proto::{Code, PaymentId, RiderId, WallMs, codec};
 use samples::{booking_id, dee, nth_offer, trip_id};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -172,8 +171,13 @@ fn a_debt_blocks_bookings_and_holds_the_earnings_until_it_is_paid() {
 fn a_refund_goes_to_the_wallet_and_is_not_split() {
     let mut world = World::new(1_000);
     let payment = world.ride(700);
-    world.does(Command::StartRefund { payment: Box::new(payment.clone()), minor: Some(42) });
-    assert_eq!((world.balance(ada()), world.account(Account::Corrections)), (400, 42));
+    world.does(Command::StartRefund {
+        payment: Box::new(payment.clone()),
+        minor: Some(42),
+        extras_minor: None,
+    });
+    // The firm bears the driver's part, and gets back 3 of tax and 8 of commission.
+    assert_eq!((world.balance(ada()), world.account(Account::Corrections)), (400, 31));
     assert_eq!(world.split(&payment).unwrap()[0].minor, 200);
 }
 
@@ -181,7 +185,7 @@ fn a_refund_goes_to_the_wallet_and_is_not_split() {
 fn a_refund_that_ends_a_debt_releases_no_earnings() {
     let mut world = World::new(600);
     let payment = Box::new(world.ride(600));
-    world.does(Command::StartRefund { payment, minor: None });
+    world.does(Command::StartRefund { payment, minor: None, extras_minor: None });
     assert_eq!((world.balance(ada()), world.rider(ada()).earnings), (600, Vec::new()));
 }
 
@@ -190,7 +194,7 @@ fn a_ride_whose_debt_was_written_off_is_not_refunded() {
     let mut world = World::new(600);
     let payment = Box::new(world.ride(600));
     world.fund(ada(), WalletChange::WriteOff).unwrap();
-    let refund = Command::StartRefund { payment, minor: None };
+    let refund = Command::StartRefund { payment, minor: None, extras_minor: None };
     assert_eq!(world.apply(refund), Err(Code::RefundTooLate));
     assert_eq!(world.balance(ada()), 0);
 }
@@ -230,40 +234,17 @@ fn an_erasure_loses_no_money_unnoticed() {
 }
 
 #[test]
-fn a_phone_has_no_balance_and_another_region_uses_its_wallet_then_the_card_then_cash() {
+fn a_phone_has_no_balance() {
     let mut home = World::new(1_000);
     home.does(Command::SetCard { rider: ada(), card: Some(samples::card()) });
     home.book(1, Method::Wallet, 700).unwrap();
-    let [steps @ .., end] = samples::ride(&nth_offer(1), trip_id(1));
+    let [steps @ .., _end] = samples::ride(&nth_offer(1), trip_id(1));
     for step in steps {
         home.does(step);
     }
     let trip: Trip = home.read(Key::Trip(trip_id(1)));
     let copy = ride_copy(home.rider(ada()), home.read(Key::Booking(booking_id(1))), trip);
     assert_eq!(copy.rider.wallet, Wallet::default());
-
-    // The balance there, whether a card is saved, and the allowance => who collects the fare, the
-    // balance after it
-    for (funds, has_card, allowance, collection, balance) in [
-        (5_000, true, None, Collection::Wallet, 5_000 - FARE),
-        (100, true, None, Collection::Card, 100),
-        (100, true, Some(641), Collection::CASH_DUE, 100),
-        (100, false, None, Collection::CASH_DUE, 100),
-    ] {
-        let mut other = World::new(funds);
-        other.now = home.now.max(trip_id(1).created_at().0);
-        let changes =
-            RiderChanges { daily_allowance_minor: Some(allowance), ..RiderChanges::default() };
-        other.does(Command::ChangeRider { rider: ada(), changes });
-        other.does(Command::SetCard { rider: ada(), card: has_card.then(samples::card) });
-        other.does(Command::Restore {
-            copy: Box::new(copy.clone()),
-            region: RegionId::new(2).unwrap(),
-        });
-        other.does(end.clone());
-        let trip: Trip = other.read(Key::Trip(trip_id(1)));
-        assert_eq!((trip.collection, other.balance(ada())), (collection, balance));
-    }
 }
 
 proptest! {

@@ -52,6 +52,7 @@ impl Problem {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a table of all codes")]
 pub const fn status(code: Code) -> StatusCode {
     match code {
         Code::NotOwner | Code::Retry | Code::NotReady => StatusCode::SERVICE_UNAVAILABLE,
@@ -66,7 +67,8 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::InvalidTip
         | Code::ProofRequired
         | Code::InvalidMeterReading
-        | Code::SettlementTooLarge => StatusCode::BAD_REQUEST,
+        | Code::SettlementTooLarge
+        | Code::InvalidExtras => StatusCode::BAD_REQUEST,
         Code::PaymentDue | Code::BillsWaiting | Code::CardMissing | Code::WalletTooLow => {
             StatusCode::PAYMENT_REQUIRED
         }
@@ -133,6 +135,8 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::PaymentSettled
         | Code::BillDecided
         | Code::TipClosed
+        | Code::RaiseClosed
+        | Code::AwaitsRegion
         | Code::NameMismatch
         | Code::CardDigitsRequired
         | Code::RefundTooLarge

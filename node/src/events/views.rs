@@ -123,24 +123,26 @@ pub(crate) fn message(
             let content = json_fields(&source.trip_step(&trip, to, step)?);
             (source.find(Key::Booking(trip.booking))?, topic, content)
         }
-        EventKind::PaymentChanged { state, total_minor } => {
-            return source.payment(state, total_minor).map(Some);
+        EventKind::PaymentChanged { state, total_minor, tax_minor } => {
+            return source.payment(state, total_minor, tax_minor).map(Some);
         }
-        EventKind::PaymentRefunded { number, minor, refunded_minor } => {
+        EventKind::PaymentRefunded { number, minor, refunded_minor, tax_minor } => {
             return source
                 .money_returned("payment.refunded", |stepped| api::PaymentStepped {
                     amount_minor: minor,
+                    tax_minor,
                     refund: Some(number),
                     refunded_minor: Some(refunded_minor),
                     ..stepped
                 })
                 .map(Some);
         }
-        EventKind::PaymentCorrected { refunded_minor, disputed_minor } => {
+        EventKind::PaymentCorrected { refunded_minor, disputed_minor, tax_minor } => {
             return source
                 .money_returned("payment.corrected", |stepped| api::PaymentStepped {
                     refunded_minor: Some(refunded_minor),
                     disputed_minor: Some(disputed_minor),
+                    tax_minor,
                     ..stepped
                 })
                 .map(Some);
@@ -300,10 +302,15 @@ impl Source<'_> {
         })
     }
 
-    fn payment(&self, state: PaymentState, amount_minor: u64) -> Result<Message, ConversionError> {
+    fn payment(
+        &self,
+        state: PaymentState,
+        amount_minor: u64,
+        tax_minor: Option<u64>,
+    ) -> Result<Message, ConversionError> {
         let payment: Payment = self.find(self.subject)?;
         let (topic, reason) = match state {
-            PaymentState::Processing => ("payment.processing", None),
+            PaymentState::Processing | PaymentState::AwaitsRegion => ("payment.processing", None),
             PaymentState::Failed(why) => ("payment.failed", Some(views::failure(why))),
             PaymentState::Paid => ("payment.paid", None),
             PaymentState::WrittenOff => ("payment.written_off", None),
@@ -311,6 +318,7 @@ impl Source<'_> {
         };
         let content = json_fields(&api::PaymentStepped {
             amount_minor,
+            tax_minor,
             charge_at_ms: views::charge_at_ms(state),
             objected: state == PaymentState::Waiting(Wait::Objected),
             reason,
@@ -357,10 +365,12 @@ fn payment_stepped(payment: &Payment) -> api::PaymentStepped {
         trip_id: payment.id.trip(),
         rider_id: payment.payer,
         tip: payment.id.is_tip(),
+        raise: payment.id.is_raise(),
         review_reason: payment.review.map(views::review_reason),
         charge_at_ms: None,
         objected: false,
         amount_minor: payment.total_minor,
+        tax_minor: None,
         currency: payment.currency.to_string(),
         reason: None,
         refund: None,

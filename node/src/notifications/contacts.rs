@@ -143,7 +143,8 @@ access!(set_rider_device: RIDER | GATEWAY, Rider);
 /// and the desk's edits add `booked`, `booked_series`, `changed`, `changed_to_now`,
 /// `cancelled_later` and `cancelled_series`. Changes by others add `destination_changed`,
 /// `passenger_changed`, `paid_by_card_instead` and `paid_in_cash_instead`. `bill_waiting`,
-/// `bill_referred`, `objection_rejected` and `payment_due` also have the `payment_id`.
+/// `bill_referred`, `bill_raised`, `objection_rejected` and `payment_due` also have the
+/// `payment_id`.
 #[utoipa::path(
     put,
     path = "/v1/riders/{id}/devices/{device}",

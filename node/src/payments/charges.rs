@@ -3,7 +3,11 @@
 use crate::App;
 use crate::http::openapi;
 use crate::payments::{validate, views};
-use api::{Empty, NewPaymentAttempt, NewRefund, Payment, PaymentStatus, Refund};
+use crate::regions::redirect;
+use api::{
+    AbandonedRefund, Empty, NewCashPayment, NewPaymentAttempt, NewRefund, Payment, PaymentStatus,
+    Refund,
+};
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::payment::is_charged;
@@ -15,12 +19,13 @@ use http_server::problem::Problem;
 use http_server::reader::DataKind;
 use http_server::response::Reply;
 use proto::code::Refusal;
+use proto::machine::Level;
 use proto::record::command::Idempotency;
-use proto::record::payments::{Method, PaymentState};
+use proto::record::payments::{CashReceiver, Method, PaymentState};
 use proto::record::{Booking, BookingState, Trip};
 use proto::rpc::{
-    Context, GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash, RefundPayment, Rpc,
-    WriteOff,
+    AbandonRefund, Context, GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash,
+    RefundPayment, Rpc, WriteOff,
 };
 use proto::{Code, PaymentId};
 use std::collections::BTreeSet;
@@ -48,6 +53,14 @@ pub(crate) fn require_idempotency_key(
     idempotency.ok_or_else(|| Problem::bad_request("header Idempotency-Key", missing))
 }
 
+/// Returns the extras of a correction as its request carries them.
+pub(super) fn extras(app: &App, sent_minor: Option<u64>) -> Result<Option<u64>, Refusal> {
+    let extras_minor = sent_minor.filter(|minor| *minor > 0);
+    extras_minor
+        .map(|minor| app.cluster_info.require_level(Level::FOURTH).map(|()| minor))
+        .transpose()
+}
+
 /// Reads a payment, if the caller may see it.
 pub(super) async fn read(
     app: &App,
@@ -58,6 +71,7 @@ pub(super) async fn read(
     app.router.send(request, call.context()).await.and_then(|found| {
         let found = found.into_iter().next().ok_or(Code::PaymentNotFound)?;
         call.reader().relation(DataKind::Accounts, found.payment.payer, None)?;
+        redirect::check_billed_here(app, &found.payment)?;
         Ok(found)
     })
 }
@@ -65,8 +79,8 @@ pub(super) async fn read(
 access!(payment: RIDER | GATEWAY | STAFF, Payment);
 /// Returns a payment.
 ///
-/// The payment of a trip has the trip's id, with `pay_` instead of `trp_`. A tip after the ride has
-/// an id of its own, which is on the trip's receipt.
+/// The payment of a trip has the trip's id, with `pay_` instead of `trp_`. A raise, and a tip after
+/// the ride, have ids of their own, which are on the trip's receipt.
 #[utoipa::path(
     get,
     path = "/v1/payments/{id}",
@@ -83,7 +97,7 @@ pub(crate) async fn payment(
 }
 
 access!(pay: RIDER | GATEWAY, Payment);
-/// Pays a waiting bill, or charges the rider's card again after a failure.
+/// Pays a waiting bill or a raise, or charges the rider's card again after a failure.
 ///
 /// A waiting bill is paid by card or from the wallet, as the ride was booked, also after an
 /// objection.
@@ -141,7 +155,8 @@ access!(refund: SUPPORT, Payment);
 ///
 /// The `Idempotency-Key` is required. A payment can be refunded for 120 days. The refund
 /// of a ride in cash or on account is only recorded: you give the money back, or leave it off the
-/// invoice. The driver keeps the earnings, unless you also post a `DEBIT` for them.
+/// invoice. Tax and commission fall in proportion. The driver keeps the earnings, unless you also
+/// post a `DEBIT` for them.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/refunds",
@@ -158,19 +173,49 @@ pub(crate) async fn refund(
     sent: JsonBody<NewRefund>,
 ) -> Reply {
     let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
+    let extras_minor = extras(&app, sent.value.extras_minor)?;
     let (minor, reason) = validate::refund(sent.value)?;
     tracing::info!(
         %payment, amount_minor = minor, reason, author = call.author(),
         "refund requested by staff"
     );
-    let request = RefundPayment { payment, minor, idempotency };
+    let request = RefundPayment { payment, minor, idempotency, extras_minor };
     call.respond(StatusCode::CREATED, send_to_provider(&app, &call, request).await?, views::refund)
+}
+
+access!(abandon_refund: SUPPORT, Payment);
+/// Gives up a refund that the payment service keeps failing.
+///
+/// After an error of its own, the service may still make a refund, so nodes repeat it with the same
+/// key. Use this only when the service has told you that it will not. You can then refund the
+/// amount again. If the service has the refund after all, it is not given up. A repeat changes
+/// nothing.
+#[utoipa::path(
+    post,
+    path = "/v1/payments/{id}/abandon-refund",
+    tag = "payments",
+    params(("id" = PaymentId, Path)),
+    request_body = AbandonedRefund,
+    responses((status = 200, description = "The payment", body = Payment), openapi::AbandonRefund),
+)]
+pub(crate) async fn abandon_refund(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(payment): Id<PaymentId>,
+    sent: JsonBody<AbandonedRefund>,
+) -> Reply {
+    app.cluster_info.require_level(Level::FOURTH)?;
+    let number = sent.value.refund;
+    tracing::info!(%payment, number, author = call.author(), "refund given up by staff");
+    let request = AbandonRefund { payment, number };
+    call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)
 }
 
 access!(write_off: SUPPORT | ACCOUNTANT, Payment);
 /// Gives up an unpaid amount.
 ///
-/// The rider can book again, and the card will not be charged any more.
+/// The rider can book again, and the card will not be charged any more. This also withdraws a
+/// raise.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/write-off",
@@ -190,25 +235,34 @@ pub(crate) async fn write_off(
 }
 
 access!(record_cash: SUPPORT | ACCOUNTANT, Payment);
-/// Records that the office has received an unpaid amount in cash.
+/// Records that an unpaid amount was paid in cash.
 ///
 /// The payment becomes `PAID`, the rider can book again, and no card will be charged. The driver
-/// gets their share. A repeat changes nothing.
+/// gets their share. With `DRIVER`, they are also debited with the cash, which corrects a false
+/// report that the rider did not pay. A repeat changes nothing.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/cash",
     operation_id = "record_cash_payment",
     tag = "payments",
     params(("id" = PaymentId, Path), openapi::IdempotencyHeader),
+    request_body = Option<NewCashPayment>,
     responses((status = 200, description = "The payment", body = Payment), openapi::RecordCashPayment),
 )]
 pub(crate) async fn record_cash(
     State(app): State<App>,
     call: RequestContext,
     Id(payment): Id<PaymentId>,
-    sent: JsonBody<Empty>,
+    sent: JsonBody<NewCashPayment>,
 ) -> Reply {
-    let request = RecordCash { payment, idempotency: call.idempotency(&sent) };
+    let receiver = match sent.value.received_by {
+        Some(api::CashReceiver::Office) | None => None,
+        Some(api::CashReceiver::Driver) => {
+            app.cluster_info.require_level(Level::FOURTH)?;
+            Some(CashReceiver::Driver)
+        }
+    };
+    let request = RecordCash { payment, idempotency: call.idempotency(&sent), receiver };
     call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)
 }
 
@@ -222,7 +276,7 @@ pub(crate) async fn find(
     Ok(app.router.send(request, context).await.result?.pop())
 }
 
-/// Reads the payment of a trip's bill and that of its late tip, as far as they exist.
+/// Reads the payments of a trip's bill, its raises and its late tip, as far as they exist.
 pub(crate) async fn of_trip(
     app: &App,
     context: Context,
@@ -231,7 +285,7 @@ pub(crate) async fn of_trip(
     if !is_charged(trip) {
         return Ok(Vec::new());
     }
-    let payments = vec![PaymentId::of(trip.id), PaymentId::of_tip(trip.id)];
+    let payments = PaymentId::all_of(trip.id).collect();
     app.router.send(GetPayments { slot: trip.id.slot(), payments }, context).await.result
 }
 

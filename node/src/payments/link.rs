@@ -16,6 +16,7 @@ use http_server::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
 use http_server::gate::bearer;
 use http_server::problem::{Problem, invalid_link};
 use http_server::response::{Json, Reply};
+use proto::code::Refusal;
 use proto::quota::Holder;
 use proto::record::payments::PaymentState;
 use proto::record::people::party::Party;
@@ -67,7 +68,7 @@ impl PaymentLink {
         let PaymentReply { payment, challenge, .. } =
             app.router.send(request, context).await.result?;
         let redirect_url = challenge.and_then(|it| it.redirect_url);
-        Ok(Json(LinkedBill { redirect_url, ..view(app, payment, self.trip) }).into_response())
+        Ok(Json(LinkedBill { redirect_url, ..view(app, payment, self.trip)? }).into_response())
     }
 }
 
@@ -86,7 +87,7 @@ access!(read: signed);
     responses((status = 200, description = "The bill", body = LinkedBill), openapi::ReadLinkedBill),
 )]
 pub(crate) async fn read(State(app): State<App>, link: PaymentLink) -> Reply {
-    Ok(Json(view(&app, link.payment, link.trip)).into_response())
+    Ok(Json(view(&app, link.payment, link.trip)?).into_response())
 }
 
 access!(pay: signed);
@@ -149,10 +150,10 @@ pub(crate) async fn object(
     let context = app.router.internal_context(REQUEST_TIMEOUT_MS);
     let served = app.router.submit(command, None, context).await;
     let objected = super::bills::explain_objection(served).result?;
-    Ok(Json(view(&app, objected, link.trip)).into_response())
+    Ok(Json(view(&app, objected, link.trip)?).into_response())
 }
 
-fn view(app: &App, payment: Payment, trip: Trip) -> LinkedBill {
+fn view(app: &App, payment: Payment, trip: Trip) -> Result<LinkedBill, Refusal> {
     let state = payment.state;
     let (fare, distance_m, duration_sec) = match trip.bill {
         Some(Bill::Ride { fare, distance_m, moving_ms, paused_ms, .. }) => {
@@ -160,7 +161,11 @@ fn view(app: &App, payment: Payment, trip: Trip) -> LinkedBill {
         }
         Some(Bill::Cancellation { .. } | Bill::NoShow { .. }) | None => (None, None, None),
     };
-    LinkedBill {
+    let is_raise = payment.id.is_raise();
+    let parts = payment.breakdown.or_else(|| Some(trip.bill?.breakdown())).unwrap_or_default();
+    let ended_at = trip.transitions.last().filter(|_| is_raise).map(|last| last.at);
+    let ended_at = ended_at.unwrap_or(payment.opened_at);
+    Ok(LinkedBill {
         status: views::payment_status(state),
         reason: if let PaymentState::Failed(why) = state {
             Some(views::failure(why))
@@ -170,21 +175,23 @@ fn view(app: &App, payment: Payment, trip: Trip) -> LinkedBill {
         review_reason: payment.review.map(views::review_reason),
         total_minor: payment.total_minor,
         billed_minor: payment.billed_minor,
-        quoted_minor: trip.quote.baseline().price_minor,
+        quoted_minor: trip.quote.baseline().price_minor.filter(|_| !is_raise),
         currency: payment.currency.to_string(),
         charge_at_ms: views::charge_at_ms(state),
         objected: payment.has_open_objection(),
-        payment_method: payment.collection.name().to_owned(),
+        payment_method: payment.paid_by().name().to_owned(),
         card: payment.card.map(|card| CardBrand { brand: card.brand }),
         redirect_url: None,
-        ended_at_ms: payment.opened_at.0,
+        ended_at_ms: ended_at.0,
         pickup_address: trip.pickup.address,
         destination_address: trip.destination.map(|place| place.address),
         distance_m,
         duration_sec,
-        extras_minor: fare.map_or(0, |fare| fare.extras_minor),
-        tip_minor: fare.map_or(0, |fare| fare.tip_minor),
+        extras_minor: fare.filter(|_| !is_raise).map_or(parts.extras_minor, |it| it.extras_minor),
+        tip_minor: fare.filter(|_| !is_raise).map_or(0, |fare| fare.tip_minor),
         is_fee: fare.is_none(),
-        seller: app.documents.current().cities().seller(payment.city).map(seller),
-    }
+        tax_minor: parts.tax_minor,
+        raise_reason: payment.raise_reason,
+        seller: app.documents.seller_at(payment.city, ended_at)?.as_ref().map(seller),
+    })
 }

@@ -56,6 +56,7 @@ pub(crate) async fn add(
         let why = "the ride is not completed, or has no payment in this cluster";
         return Err(Refusal::new(Code::TipClosed, why).into());
     };
+    redirect::check_billed_here(&app, &ride.payment)?;
     let command = Command::AddTip { payment: Box::new(ride.payment), fare: Box::new(fare), minor };
     let served = app.router.submit(command, call.idempotency(&sent), call.context()).await;
     call.respond(StatusCode::CREATED, served, views::bare_payment)

@@ -34,7 +34,7 @@ fn amount(minor: u64) -> Result<u64, Problem> {
 
 /// Checks a refund. Returns its amount and the reason.
 pub(crate) fn refund(new: NewRefund) -> Result<(Option<u64>, String), Problem> {
-    let NewRefund { amount_minor, reason } = new;
+    let NewRefund { amount_minor, reason, .. } = new;
     Ok((amount_minor.map(amount).transpose()?, reason.check("reason")?))
 }
 
@@ -64,8 +64,12 @@ pub(crate) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), 
         api::AdjustmentKind::Deposit => post(AdjustmentKind::Deposit)?,
         api::AdjustmentKind::Release => BalanceChange::Release(trip()?),
         api::AdjustmentKind::Withhold => BalanceChange::Withhold(trip()?),
-        api::AdjustmentKind::Reduction | api::AdjustmentKind::Tip => {
-            return Err(Problem::bad_request("kind", "only the cluster posts REDUCTION and TIP"));
+        api::AdjustmentKind::Reduction
+        | api::AdjustmentKind::Tip
+        | api::AdjustmentKind::Raise
+        | api::AdjustmentKind::CashKept
+        | api::AdjustmentKind::Reversal => {
+            return Err(Problem::bad_request("kind", "is one that only the cluster posts"));
         }
     };
     Ok((change, reason.check("reason")?))

@@ -1,6 +1,7 @@
 //! Converts payments, accounts and totals.
 
 use crate::people::views::{balances_of, card};
+use domain::payments::bill;
 use http_server::reader::{DataKind, Reader};
 use proto::code::{Code, Refusal};
 use proto::record::payments::{
@@ -27,7 +28,9 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
         rider_id: payment.payer,
         driver_id: payment.payee,
         tip: id.is_tip(),
-        payment_method: payment.collection.name().to_owned(),
+        raise: id.is_raise(),
+        raise_reason: payment.raise_reason.clone(),
+        payment_method: payment.paid_by().name().to_owned(),
         status: payment_status(state),
         reason: if let PaymentState::Failed(why) = state { Some(failure(why)) } else { None },
         review_reason: payment.review.map(review_reason),
@@ -38,6 +41,10 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
         billed_minor: payment.billed_minor,
         refunded_minor: refunds.map_or(0, |refunds| refunds.refunded_minor),
         disputed_minor: refunds.map_or(0, |refunds| refunds.disputed_minor),
+        tax_minor: bill::tax_minor(&payment, refunds.as_ref()),
+        processing_refund: refunds
+            .filter(|it| it.state == RefundState::Processing)
+            .map(|it| it.number),
         currency: currency.to_string(),
         card: payment.card.map(card),
         provider_reference: payment.intent,
@@ -61,7 +68,7 @@ pub(crate) const fn charge_at_ms(state: PaymentState) -> Option<u64> {
 
 pub(crate) const fn payment_status(state: PaymentState) -> api::PaymentStatus {
     match state {
-        PaymentState::Processing => api::PaymentStatus::Processing,
+        PaymentState::Processing | PaymentState::AwaitsRegion => api::PaymentStatus::Processing,
         PaymentState::Failed(_) => api::PaymentStatus::Failed,
         PaymentState::Paid => api::PaymentStatus::Paid,
         PaymentState::WrittenOff => api::PaymentStatus::WrittenOff,
@@ -117,6 +124,9 @@ pub(crate) fn adjustment(reader: Reader, past: PastAdjustment) -> api::Adjustmen
             AdjustmentKind::Withhold => api::AdjustmentKind::Withhold,
             AdjustmentKind::Reduction => api::AdjustmentKind::Reduction,
             AdjustmentKind::Tip => api::AdjustmentKind::Tip,
+            AdjustmentKind::Raise => api::AdjustmentKind::Raise,
+            AdjustmentKind::CashKept => api::AdjustmentKind::CashKept,
+            AdjustmentKind::Reversal => api::AdjustmentKind::Reversal,
         },
         amount_minor: adjustment.minor,
         currency: adjustment.currency.to_string(),
@@ -134,7 +144,7 @@ pub(crate) fn wallet_entry(reader: Reader, entry: WalletEntry) -> api::WalletEnt
         Cause::Credit(signature) => (Kind::Credit, None, Some(signature)),
         Cause::Debit(signature) => (Kind::Debit, None, Some(signature)),
         Cause::WriteOff(signature) => (Kind::WriteOff, None, Some(signature)),
-        Cause::Bill(trip) => (Kind::Bill, Some(trip), None),
+        Cause::Bill(trip) | Cause::BillElsewhere(trip) => (Kind::Bill, Some(trip), None),
         Cause::Tip(trip) => (Kind::Tip, Some(trip), None),
         Cause::Refund(trip) => (Kind::Refund, Some(trip), None),
         Cause::SharePaid(trip) => (Kind::SharePaid, Some(trip), None),

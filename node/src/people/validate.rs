@@ -67,6 +67,7 @@ pub(crate) fn rider_changes(new: api::RiderChanges) -> Result<RiderChanges, Prob
         account,
         daily_allowance_minor,
         calling_code: None,
+        hides_history: None,
     })
 }
 

@@ -53,7 +53,7 @@ pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal>
             matches!(it, Standing::Charging { .. } | Standing::Debt)
         }),
         waiting_payment_ids: payment_ids(|it| {
-            matches!(it, Standing::Waiting | Standing::UncheckedCash)
+            matches!(it, Standing::Waiting | Standing::UncheckedCash | Standing::Raise)
         }),
         daily_allowance_minor: profile.daily_allowance_minor,
         balances,

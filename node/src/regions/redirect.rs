@@ -9,7 +9,7 @@ use http_server::extractors::REQUEST_TIMEOUT_MS;
 use http_server::problem::Problem;
 use proto::code::{Code, Refusal};
 use proto::record::Reason;
-use proto::record::{Booking, CityId, Trip};
+use proto::record::{Booking, CityId, Payment, Trip};
 use proto::rpc::{Context, GetBooking, GetDriver};
 use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
 use services::documents::regions::wrong_region;
@@ -112,11 +112,20 @@ pub(crate) async fn check_driver_region(
 /// Refuses the receipt of a trip that another region has ended. That one has charged it, and this
 /// one has no amounts.
 pub(crate) fn check_receipt_region(app: &App, trip: &Trip) -> Result<(), Refusal> {
+    let last = trip.transitions.last().filter(|last| last.reason == Some(Reason::Settled));
+    refer_to_bill(app, last.map(|last| last.region))
+}
+
+/// Refuses a payment that was reversed, because another region has billed the same ride.
+pub(crate) fn check_billed_here(app: &App, payment: &Payment) -> Result<(), Refusal> {
+    refer_to_bill(app, payment.billed_in)
+}
+
+fn refer_to_bill(app: &App, billed_in: Option<RegionId>) -> Result<(), Refusal> {
+    let Some(billed_in) = billed_in else { return Ok(()) };
     let current = app.documents.current();
     let table = current.regions();
-    let last = trip.transitions.last().filter(|last| last.reason == Some(Reason::Settled));
-    let ended_in = last.map(|last| last.region);
-    let other = table.others(current.region()).find(|(other, _)| ended_in == Some(*other));
+    let other = table.others(current.region()).find(|(other, _)| *other == billed_in);
     other.map_or(Ok(()), |(region, _)| {
         let detail = format!("region {region} has ended this trip, and has its receipt");
         Err(wrong_region(region, detail))

@@ -220,10 +220,14 @@ async fn label(app: &App, context: Context, party: Party) -> Result<Option<Perso
             .send(GetRider { rider }, context)
             .await
             .result
-            .map(|it| PersonLabel { name: it.name, licence: None }),
+            .map(|it| PersonLabel { name: it.name, licence: None, former_licences: Vec::new() }),
         Party::Driver(driver) => {
             let found = app.router.send(GetDriver { driver }, context).await.result;
-            found.map(|it| PersonLabel { name: it.name, licence: it.profile.licence })
+            found.map(|it| PersonLabel {
+                name: it.name,
+                licence: it.profile.licence,
+                former_licences: it.former_licences.unwrap_or_default(),
+            })
         }
     };
     match found {
@@ -256,9 +260,9 @@ fn driver(line: &Line) -> Option<Party> {
 access!(rows: STAFF, Filtered);
 /// Lists the rides of some days, newest first.
 ///
-/// For staff. Each booking that has ended has one row. A refund or a write-off adds a row with a
-/// negative amount, on the day on which it was made. Only `next_cursor` tells whether the list goes
-/// on. If a partition does not respond, the request fails with `RETRY`.
+/// For staff. Each booking that has ended has one row. A correction of its price, or of a driver's
+/// earnings, adds a row on the day on which it was made. Only `next_cursor` tells whether the list
+/// goes on. If a partition does not respond, the request fails with `RETRY`.
 #[utoipa::path(
     get,
     path = "/v1/daybook",
@@ -315,8 +319,11 @@ impl<'a> GroupKey<'a> {
         match by {
             DaybookGrouping::Day => days.date(line.at).map(Self::Day),
             DaybookGrouping::Driver => driver(line).map(Self::Person),
-            DaybookGrouping::Account => (ride.collection == Collection::Account)
-                .then_some(Self::Person(Party::Rider(ride.rider))),
+            DaybookGrouping::Account => {
+                let is_billed =
+                    ride.collection == Collection::Account && !line.row.kind.is_adjustment();
+                is_billed.then_some(Self::Person(Party::Rider(ride.rider)))
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::payments::views::{payment_status, review_reason};
 use crate::people::views::balances_of;
 use api::{DaybookOutcome, StatementKind};
-use domain::payments::daybook::Sums;
+use domain::payments::daybook::{self, Sums};
 use domain::payments::{accounts, earnings};
 use http_server::reader::{DataKind, Reader};
 use proto::code::Refusal;
@@ -12,6 +12,7 @@ use proto::record::daybook::{Amounts, Line, Row, RowKind};
 use proto::record::payments::{AdjustmentKind, PastAdjustment};
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::PastTrip;
+use proto::{TripId, WallMs};
 
 pub(super) const fn kind(outcome: DaybookOutcome) -> RowKind {
     match outcome {
@@ -24,6 +25,12 @@ pub(super) const fn kind(outcome: DaybookOutcome) -> RowKind {
         DaybookOutcome::WriteOff => RowKind::WriteOff,
         DaybookOutcome::Correction => RowKind::Correction,
         DaybookOutcome::Tip => RowKind::Tip,
+        DaybookOutcome::Raise => RowKind::Raise,
+        DaybookOutcome::CashPayment => RowKind::CashPayment,
+        DaybookOutcome::Credit => RowKind::Credit,
+        DaybookOutcome::Debit => RowKind::Debit,
+        DaybookOutcome::Withhold => RowKind::Withhold,
+        DaybookOutcome::Reduction => RowKind::Reduction,
     }
 }
 
@@ -38,6 +45,12 @@ const fn outcome(kind: RowKind) -> DaybookOutcome {
         RowKind::WriteOff => DaybookOutcome::WriteOff,
         RowKind::Correction => DaybookOutcome::Correction,
         RowKind::Tip => DaybookOutcome::Tip,
+        RowKind::Raise => DaybookOutcome::Raise,
+        RowKind::CashPayment => DaybookOutcome::CashPayment,
+        RowKind::Credit => DaybookOutcome::Credit,
+        RowKind::Debit => DaybookOutcome::Debit,
+        RowKind::Withhold => DaybookOutcome::Withhold,
+        RowKind::Reduction => DaybookOutcome::Reduction,
     }
 }
 
@@ -50,6 +63,15 @@ fn non_empty(text: &str) -> Option<String> {
 pub(super) struct PersonLabel {
     pub(super) name: String,
     pub(super) licence: Option<String>,
+    pub(super) former_licences: Vec<(WallMs, String)>,
+}
+
+impl PersonLabel {
+    /// Returns the number of the licence that a driver had at a time.
+    fn licence_at(&self, at: WallMs) -> Option<String> {
+        let former = self.former_licences.iter().find(|(until, _)| at < *until);
+        former.map(|(_, number)| number).or(self.licence.as_ref()).cloned()
+    }
 }
 
 /// Converts a row.
@@ -59,27 +81,33 @@ pub(super) fn row(
     driver: Option<PersonLabel>,
 ) -> Result<api::DaybookRow, Refusal> {
     reader.require_office(DataKind::Accounts)?;
-    let Line { at, row, details, payment } = line;
-    let Row { ride, kind, amounts, wait_s, distance_m, review, licensing } = row;
+    let Line { at, row, details, payment, paid_by } = line;
+    let (trip_id, collection) = daybook::trip_and_collection(&row);
+    let (cash_minor, office_cash_minor) = daybook::cash(&row);
+    let Row { ride, kind, amounts, wait_s, distance_m, review, licensing, .. } = row;
+    let has_booking = !kind.is_adjustment();
     let Amounts { total_minor, tax_minor, platform_minor, driver_minor, tip_minor } = amounts;
     let details = details.as_deref();
-    let (driver, driver_licence) = driver.map(|it| (it.name, it.licence)).unzip();
+    let driven_at = trip_id.map_or(at, TripId::created_at);
+    let (driver_licence, driver) = driver.map(|it| (it.licence_at(driven_at), it.name)).unzip();
     let licensing = licensing.as_deref().or_else(|| details?.licensing.as_ref());
     let car = licensing.filter(|_| driver.is_some());
     Ok(api::DaybookRow {
-        booked_at_ms: ride.booking.created_at().0,
+        booked_at_ms: has_booking.then(|| ride.booking.created_at().0),
         taken_by: licensing.and_then(|it| it.taken_by.clone()),
         plate: car.and_then(|it| non_empty(&it.plate)),
         driver_licence_number: driver_licence.flatten(),
         vehicle_licence_number: car.and_then(|it| it.vehicle_licence.clone()),
         at_ms: at.0,
         outcome: outcome(kind),
-        booking_id: ride.booking,
-        trip_id: ride.trip.map(|(trip, _)| trip),
-        rider_id: ride.rider,
+        booking_id: has_booking.then_some(ride.booking),
+        trip_id,
+        rider_id: has_booking.then_some(ride.rider),
         driver_id: ride.trip.map(|(_, driver)| driver),
         vehicle_type: ride.class,
-        payment_method: ride.collection.name().to_owned(),
+        payment_method: collection.map(|it| it.name().to_owned()),
+        paid_by: paid_by.map(|it| it.name().to_owned()),
+        cancelled_by_driver: row.is_cancelled_by_driver == Some(true),
         cash_paid: ride.collection.cash_paid(),
         wait_sec: wait_s,
         distance_m,
@@ -89,6 +117,8 @@ pub(super) fn row(
         platform_minor,
         driver_minor,
         tip_minor,
+        cash_minor,
+        office_cash_minor,
         payment_status: payment.map(payment_status),
         review_reason: review.map(review_reason),
         driver,
@@ -115,6 +145,7 @@ pub(super) fn total(
         currency: currency.to_string(),
         completed: sums.completed,
         cancelled: sums.cancelled,
+        cancelled_by_driver: sums.cancelled_by_driver,
         expired: sums.expired,
         distance_m: sums.distance_m,
         mean_wait_sec: sums.mean_wait_s(),
@@ -125,8 +156,10 @@ pub(super) fn total(
         platform_minor,
         driver_minor,
         tip_minor,
+        adjustments_minor: sums.adjustments_minor,
         corrections_minor: sums.corrections_minor,
         cash_minor: sums.cash_minor,
+        office_cash_minor: sums.office_cash_minor,
     })
 }
 
@@ -173,6 +206,9 @@ pub(super) fn adjustment_entry(past: PastAdjustment) -> api::StatementEntry {
             AdjustmentKind::Withhold => StatementKind::Withhold,
             AdjustmentKind::Reduction => StatementKind::Reduction,
             AdjustmentKind::Tip => StatementKind::Tip,
+            AdjustmentKind::Raise => StatementKind::Raise,
+            AdjustmentKind::CashKept => StatementKind::CashKept,
+            AdjustmentKind::Reversal => StatementKind::Reversal,
         },
         trip_id: trip,
         payment_method: None,

@@ -159,6 +159,7 @@ pub(crate) async fn receipt(
         call.reader().relation(DataKind::Accounts, trip.rider, Some(trip.driver))?;
         redirect::check_receipt_region(&app, &trip)?;
         let (booking, payments) = related?;
+        payments.iter().try_for_each(|it| redirect::check_billed_here(&app, &it.payment))?;
         views::receipt(reader, trip, &booking, &payments, &app.documents)
     })
 }

@@ -99,7 +99,8 @@ mod tests {
 
     #[test]
     fn the_document_names_each_push() {
-        const NO_PUSHES: [&str; 9] = [
+        const NO_PUSHES: [&str; 10] = [
+            "raise_receipt",
             "receipt",
             "bill",
             "cash_receipt",

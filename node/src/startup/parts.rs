@@ -183,6 +183,10 @@ impl NodeParts {
                 let ledger = self.ledger.clone();
                 move || Some(ledger.document(services::documents::ARCHIVE_LOSS).ok()??.at)
             }),
+            level: Arc::new({
+                let cluster = self.ledger.watch_cluster_info();
+                move || cluster.borrow().cluster.level
+            }),
             figures: Arc::new({
                 let outbox = Arc::clone(&self.outbox);
                 let sos = Arc::clone(&self.emergencies.sos);

@@ -2,6 +2,8 @@
 //! whose balance shows at once what was charged. `payments` has the same for a card, and
 //! `domain/tests/it/bills` has the rules.
 
+mod corrections;
+
 use crate::firm::Firm;
 use crate::support::days_around_now;
 use serde_json::{Value, json};
@@ -269,7 +271,7 @@ async fn the_office_settles_a_raised_price_and_all_that_follows_uses_its_amount(
     let totals = format!("/v1/daybook/totals?city=1&by=driver&{}", days_around_now());
     let by_driver = it.dispatcher.read(&totals).await;
     let sums = ["total_minor", "driver_minor", "corrections_minor"];
-    assert_eq!(sums.map(|sum| &by_driver["totals"][0][sum]), [1_284, 960, -1_296]);
+    assert_eq!(sums.map(|sum| &by_driver["totals"][0][sum]), [1_284, 960, 0]);
 
     support.post(&it.payment("/refunds"), &amount(1_285)).await.problem(409, "REFUND_TOO_LARGE");
     support.post(&it.payment("/refunds"), &amount(284)).await.expect(201);

@@ -312,7 +312,15 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     add("PUT", format!("/v1/riders/{rider}/card"), &r, json!({ "setup": "seti_1" }));
     let refund = json!({ "amount_minor": 5, "reason": "late" });
     add("POST", format!("/v1/payments/{payment}/settlement"), &nobody, refund.clone());
+    add("POST", format!("/v1/payments/{payment}/raises"), &nobody, refund.clone());
     add("POST", format!("/v1/payments/{payment}/refunds"), &nobody, refund);
+    add("POST", format!("/v1/payments/{payment}/abandon-refund"), &nobody, json!({ "refund": 1 }));
+    add(
+        "POST",
+        format!("/v1/payments/{payment}/cash"),
+        &nobody,
+        json!({ "received_by": "DRIVER" }),
+    );
     add("POST", format!("/v1/payments/{payment}/objection"), &r, json!({ "reason": "detour" }));
     add("POST", "/v1/payment-link/objection".into(), &nobody, json!({ "reason": "detour" }));
     add("POST", format!("/v1/trips/{trip}/tip"), &r, json!({ "amount_minor": 5 }));

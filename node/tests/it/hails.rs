@@ -228,8 +228,9 @@ async fn the_street_rider_has_no_debts_no_limit_and_no_details() {
     let firm = Firm::new(json!({})).await;
     let trip = firm.hailed_ride("one", json!({})).await;
     firm.step(&trip, "cash", json!({ "paid": false })).await.ok();
-    assert_eq!(firm.first("/v1/holds", "holds").await["trip_id"], trip["trip_id"]);
-    assert_eq!(trip["fare"]["total_minor"], firm.books("losses").await);
+    let hold = firm.first("/v1/holds", "holds").await;
+    assert_eq!(hold["trip_id"], trip["trip_id"]);
+    assert_eq!(hold["amount_minor"], firm.books("losses").await);
 
     let (node, rider) = (&firm.node, text(&trip["rider_id"]));
     for _ in 0..70 {

@@ -45,6 +45,8 @@ struct ProviderState {
     loses_look_up: bool,
     /// Whether new cards and refunds are refused.
     refuses: bool,
+    /// The keys of the refunds to which it has responded with 500, while it does so.
+    failed_refunds: Option<Vec<String>>,
 }
 
 type ProviderFuture<'a, T> = BoxFuture<'a, Result<T, ProviderError>>;
@@ -139,6 +141,10 @@ impl Provider for FakeProvider {
         let mut accounts = self.0.lock();
         if accounts.refuses {
             return now(Err(ProviderError::Refused("no refunds".to_owned())));
+        }
+        if let Some(keys) = &mut accounts.failed_refunds {
+            keys.push(new.key);
+            return now(Err(ProviderError::Failed("status 500".to_owned())));
         }
         accounts.refunds.push((new.number, new.minor));
         accounts.returned.entry(new.intent.intent).or_default().refunded_minor += new.minor;
@@ -452,6 +458,41 @@ async fn a_repeated_request_gets_the_result_of_its_own_refund_after_later_ones()
         assert_eq!(refund("one", 30).await, json!([1, 30, "REFUSED"]));
     }
     assert_eq!(city.bank.0.lock().refunds, [(2, 40), (3, 50)]);
+    city.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_refund_keeps_its_key_after_an_error_of_the_service_until_staff_give_it_up() {
+    let city = City::start().await;
+    city.save_card().await;
+    let (payment, _) = city.payment(&city.ride().await, "PAID").await;
+    let (refunds, part) = (format!("{payment}/refunds"), json!({ "amount_minor": 200 }));
+    city.bank.0.lock().failed_refunds = Some(Vec::new());
+    let refund = city.node.with_key("one").post(&refunds, &part).await.expect(201).json;
+    assert_eq!(refund["status"], "PROCESSING");
+    let tried = async || city.bank.0.lock().failed_refunds.clone().filter(|keys| keys.len() > 1);
+    let keys = testkit::eventually("the refund is repeated", tried).await;
+    assert_eq!(keys[0], keys[1]);
+    city.node.with_key("two").post(&refunds, &part).await.problem(409, "REFUND_PROCESSING");
+
+    let number = json!({ "refund": city.node.read(&payment).await["processing_refund"] });
+    let after = city.node.post(&format!("{payment}/abandon-refund"), &number).await.ok();
+    assert_eq!((&after["processing_refund"], &after["refunded_minor"]), (&Value::Null, &json!(0)));
+    city.bank.0.lock().failed_refunds = None;
+    city.node.with_key("three").post(&refunds, &part).await.expect(201);
+    assert_eq!(city.bank.0.lock().refunds, [(2, 200)]);
+    city.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_false_report_of_unpaid_cash_is_corrected_in_one_step() {
+    let city = City::start().await;
+    let trip = city.report_cash(&city.ride_in_cash().await, false).await.ok();
+    let path = format!("/v1/payments/{}/cash", text(&trip["payment_id"]));
+    let paid = city.node.post(&path, &json!({ "received_by": "DRIVER" })).await.ok();
+    assert_eq!((&paid["status"], &paid["payment_method"]), (&json!("PAID"), &json!("CASH")));
+    let owed = json!([{ "currency": "EUR", "balance_minor": -162, "held_minor": 0 }]);
+    city.node.wait_for_field(&format!("/v1/drivers/{}", city.dee), "balances", owed).await;
     city.node.stop().await;
 }
 

@@ -75,7 +75,9 @@ async fn the_daybook_has_the_car_and_the_licences_of_each_job_and_riders_see_non
         assert!(!text.contains("PHD ") && !text.contains("PHV "), "{text}");
     }
     office.wait_until_free(&dee).await;
-    office.patch(&path, &json!({ "vehicle": { "type": "SEDAN", "plate": "NEW-1" } })).await.ok();
+    let new =
+        json!({ "vehicle": { "type": "SEDAN", "plate": "NEW-1" }, "licence_number": "PHD 9" });
+    office.patch(&path, &new).await.ok();
 
     let row = async || {
         let daybook = format!("/v1/daybook?{}", days_around_now());

@@ -52,11 +52,12 @@ async fn seed(node: &TestNode, rider: RiderId, now: WallMs, n: u64) -> [Seeded; 
         id: TripId::generate(slot, now, n),
         rider,
         collection: Collection::CASH_PAID,
-        bill: Some(Bill::Cancellation { fee_minor: 1_000 }),
+        bill: Some(Bill::Cancellation { fee_minor: 1_000, tax_minor: None }),
         ..samples::trip(&samples::offer(OfferId::generate(slot, now, n), id, samples::dee()))
     };
     let payment = Box::new(payment::open(&trip, &booking, None, Action::ChargeNow, now).unwrap());
-    let refunded_at = apply(node, Command::StartRefund { payment, minor: Some(minor) }).await;
+    let refunded_at =
+        apply(node, Command::StartRefund { payment, minor: Some(minor), extras_minor: None }).await;
     [(ended_at, id.to_string(), 0), (refunded_at, id.to_string(), -minor.cast_signed())]
 }
 
@@ -68,7 +69,9 @@ async fn read_all(node: &Client, query: &str) -> (Vec<Seeded>, usize) {
         assert!(page["rows"][0].is_null() || page["rows"][0]["vehicle_type"] == "SEDAN", "{page}");
         let page: api::DaybookPage = serde_json::from_value(page).unwrap();
         rows.extend(
-            page.rows.iter().map(|it| (it.at_ms, it.booking_id.to_string(), it.total_minor)),
+            page.rows
+                .iter()
+                .map(|it| (it.at_ms, it.booking_id.unwrap().to_string(), it.total_minor)),
         );
         cursor = page.next_cursor.map(|next| format!("&cursor={next}"));
         pages += 1;

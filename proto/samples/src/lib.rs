@@ -7,6 +7,7 @@
 //! This is a crate of its own, so that the crates that ship are built the same way for tests and
 //! without them.
 
+pub mod books;
 pub mod clock;
 pub mod frozen;
 pub mod tiers;
@@ -190,6 +191,7 @@ pub fn rider(id: RiderId, name: &str) -> Rider {
         scheduled: Vec::new(),
         beside: Vec::new(),
         wallet: Wallet::default(),
+        history_start: None,
     }
 }
 
@@ -220,6 +222,8 @@ pub fn driver(id: DriverId, name: &str) -> Driver {
         holds: Vec::new(),
         tipped: VecDeque::new(),
         adjustments: 0,
+        posted: None,
+        former_licences: None,
     }
 }
 
@@ -435,6 +439,9 @@ pub fn payment() -> Payment {
         city: terms().requirements.city,
         class: terms().requirements.kind,
         collection: Collection::Card,
+        breakdown: None,
+        raise_reason: None,
+        billed_in: None,
     }
 }
 

@@ -17,12 +17,14 @@ use super::logins::{Generation, LoginsChange, Person};
 use super::matching::queue::QueueStep;
 use super::matching::travel_times::{Sample, TravelTimesId};
 use super::notifications::ContactsChange;
-use super::payments::{BalanceChange, Card, Charge, Earning, Refunds, Returned, Signature};
+use super::payments::{
+    BalanceChange, Card, CashReceiver, Charge, Debit, Earning, Refunds, Returned, Signature,
+};
 use super::people::party::{Party, Tombstone};
 use super::phone_backup::RideCopy;
-use super::pricing::fare::{Currency, Fare};
+use super::pricing::fare::{Breakdown, Currency, Fare};
 use super::pricing::surge::SurgeTable;
-use super::regions::{CopyCursor, PersonCopy};
+use super::regions::{CopyCursor, DormantRides, PersonCopy};
 use super::rides::booking::{Booking, BookingDraft, Offer};
 use super::rides::driver::Kyc;
 use super::rides::rider::OwedRating;
@@ -405,6 +407,8 @@ commands! {
         payment: Box<Payment>,
         /// The amount. `None` refunds all that is left.
         minor: Option<u64>,
+        /// The part of it that is for extras. Needs feature level 4.
+        extras_minor: Option<u64>,
     } => Key::Rider(payment.payer);
     /// Stores the provider's decision about a refund.
     SettleRefund {
@@ -593,13 +597,16 @@ commands! {
         minor: u64,
         /// The cancelled intent.
         intent: Option<String>,
+        /// The part of the reduction that removes extras. Needs feature level 4.
+        extras_minor: Option<u64>,
     } => Key::Payment(*payment);
-    /// Marks an unpaid payment as paid in cash at the office. Its intent must have been cancelled
-    /// before.
+    /// Marks an unpaid payment as paid in cash. Its intent must have been cancelled before.
     RecordCash {
         payment: PaymentId,
         /// The cancelled intent.
         intent: Option<String>,
+        /// `None` for the office. Needs feature level 4.
+        receiver: Option<CashReceiver>,
     } => Key::Payment(*payment);
     /// Cancels a booking and creates another one for its rider. A refusal changes nothing.
     ReplaceBooking {
@@ -670,6 +677,47 @@ commands! {
         text: String,
         booking: Option<BookingId>,
     } => Key::of_party(*party);
+    /// Gives an unpaid payment its breakdown, unless it has one. Needs feature level 4.
+    SetBreakdown {
+        payment: PaymentId,
+        /// The parts of its `billed_minor`.
+        billed: Breakdown,
+    } => Key::Payment(*payment);
+    /// Opens the payment of a raise, which is the outcome. Needs feature level 4.
+    RaiseBill {
+        /// The payment of the bill, which is in the archive.
+        payment: Box<Payment>,
+        minor: u64,
+        breakdown: Breakdown,
+        reason: String,
+    } => Key::Rider(payment.payer);
+    /// Stores which bill stands for a trip that began in another region. A repeat changes nothing.
+    /// Needs feature level 4.
+    DecideSharedBill {
+        payment: PaymentId,
+        /// `None` for the bill of this region.
+        billed_in: Option<RegionId>,
+    } => Key::SharedBill(*payment);
+    /// Pays a bill of another region from the wallet here. The outcome is the rider. A repeat
+    /// changes nothing. Needs feature level 4.
+    DebitWallet {
+        rider: RiderId,
+        trip: TripId,
+        minor: u64,
+        currency: Currency,
+    } => Key::Rider(*rider);
+    /// Stores the other region's response to `DebitWallet`. Needs feature level 4.
+    RecordDebit {
+        payment: PaymentId,
+        result: Debit,
+    } => Key::SharedBill(*payment);
+    /// Replaces the copy of a rider's rides for later, unless the stored one is newer.
+    /// Needs feature level 4.
+    StoreDormantRides {
+        rider: RiderId,
+        from: RegionId,
+        rides: DormantRides,
+    } => Key::DormantRides(*rider, *from);
 }
 
 impl Command {

@@ -1,10 +1,10 @@
-//! The daybook: an append-only list, ordered by time, of ended bookings and of later corrections of
-//! their price. A row has no rider's name or place, so it is not sealed, and an erasure changes no
-//! sum.
+//! The daybook: an append-only list, ordered by time, of ended bookings, of later corrections of
+//! their price, and of changes to drivers' earnings. A row has no rider's name or place, so it is
+//! not sealed, and an erasure changes no sum.
 
 use crate::ids::{BookingId, DriverId, RiderId};
 use crate::record::CityId;
-use crate::record::payments::{Collection, PaymentState, Ride};
+use crate::record::payments::{CashReceiver, Collection, PaymentState, Ride};
 use crate::record::pricing::fare::ReviewReason;
 use crate::tenant::Scope;
 use crate::units::WallMs;
@@ -44,11 +44,30 @@ pub enum RowKind {
     Correction,
     /// A tip after the ride was collected.
     Tip,
+    /// A raise was collected. Needs feature level 4.
+    Raise,
+    /// An unpaid bill was paid in cash. Needs feature level 4.
+    CashPayment,
+    /// Staff have credited a driver. Needs feature level 4.
+    Credit,
+    /// Staff have debited a driver. Needs feature level 4.
+    Debit,
+    /// Staff have withheld earnings. Needs feature level 4.
+    Withhold,
+    /// Held earnings have fallen with their bill. Needs feature level 4.
+    Reduction,
 }
 
-/// Money in minor units. For a ride or a tip, the total is the sum of tax, commission and the
-/// driver's part. Any other row has a total, which is the difference. A reduction also has the
-/// driver's share of it.
+impl RowKind {
+    /// Returns true for a row that a driver's partition writes. That knows neither booking nor
+    /// rider: see [`Row::ride`].
+    pub const fn is_adjustment(self) -> bool {
+        matches!(self, Self::Credit | Self::Debit | Self::Withhold | Self::Reduction)
+    }
+}
+
+/// Money in minor units, or a change of it. The firm bears whatever the total has less than tax,
+/// commission and the driver's part.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Amounts {
     pub total_minor: i64,
@@ -59,9 +78,11 @@ pub struct Amounts {
     pub tip_minor: i64,
 }
 
-/// A row as stored, in the archive of the rider's partition. It never changes.
+/// A row as stored, in the archive of the rider's or the driver's partition. It never changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row {
+    /// For an [adjustment](RowKind::is_adjustment), the booking is only a position in the driver's
+    /// partition, and rider and trip are 0 unless known.
     pub ride: Ride,
     pub kind: RowKind,
     pub amounts: Amounts,
@@ -74,6 +95,11 @@ pub struct Row {
     /// The row of an ended booking has it, so that it outlasts the rider's erasure. Needs feature
     /// level 4.
     pub licensing: Option<Box<Licensing>>,
+    /// Cash that was not part of the driver's report, in minor units, and who has it.
+    /// Needs feature level 4.
+    pub late_cash: Option<(CashReceiver, i64)>,
+    /// `Some(true)` if the driver has cancelled the trip. Needs feature level 4.
+    pub is_cancelled_by_driver: Option<bool>,
 }
 
 /// Which rows a report is about. `None` allows any value.
@@ -128,6 +154,8 @@ pub struct Line {
     /// The current state of the ride's payment. `None` if it has none, or if no details were
     /// requested.
     pub payment: Option<PaymentState>,
+    /// How that payment was paid, if that differs from the row. Needs feature level 4.
+    pub paid_by: Option<Collection>,
 }
 
 impl Line {

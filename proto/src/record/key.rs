@@ -2,7 +2,7 @@
 
 use super::matching::travel_times::TravelTimesId;
 use crate::codec::CodecError;
-use crate::ids::{BookingId, DriverId, PaymentId, RiderId, TripId, ZoneId};
+use crate::ids::{BookingId, DriverId, PaymentId, RegionId, RiderId, TripId, ZoneId};
 use crate::machine::{Class, Topic};
 use crate::record::CityId;
 use crate::record::logins::Person;
@@ -76,6 +76,10 @@ pub enum Key {
     PaymentDue(WallMs, PaymentId),
     /// What staff have noted about a rider or driver.
     Notes(Party),
+    /// A bill that needs another region. Needs feature level 4.
+    SharedBill(PaymentId),
+    /// The copies of a rider's rides for later in another region. Needs feature level 4.
+    DormantRides(RiderId, RegionId),
 }
 
 impl Key {
@@ -116,6 +120,8 @@ impl Key {
             Self::CopyCursors(slot) => slot,
             Self::SurgeTable(city, _) => city.slot(),
             Self::Payment(id) | Self::Refunds(id) | Self::PaymentDue(_, id) => id.slot(),
+            Self::SharedBill(id) => id.slot(),
+            Self::DormantRides(id, _) => id.slot(),
             Self::Accounts(slot) | Self::Cursors(slot) => slot,
             Self::Contacts(party)
             | Self::Notes(party)
@@ -145,6 +151,8 @@ impl Key {
             | Self::Accounts(_)
             | Self::Contacts(_)
             | Self::Notes(_)
+            | Self::SharedBill(_)
+            | Self::DormantRides(..)
             | Self::Cursors(_)
             | Self::Due(..)
             | Self::Secret(_)
@@ -238,6 +246,11 @@ impl Key {
             ),
             Self::CopyCursors(slot) => (COPY_CURSORS, slot.0.to_be_bytes().into()),
             Self::Notes(party) => (NOTES, party_bytes(party)),
+            Self::SharedBill(id) => (SHARED_BILL, id.to_raw().to_be_bytes().into()),
+            Self::DormantRides(id, region) => {
+                let id = [&id.to_raw().to_be_bytes()[..], &region.get().to_be_bytes()].concat();
+                (DORMANT_RIDES, id)
+            }
             Self::Secret(party) => (SECRET, party_bytes(party)),
             Self::Tombstone(party) => (TOMBSTONE, party_bytes(party)),
             Self::Logins(Person::Party(party)) => (LOGINS, party_bytes(party)),
@@ -302,6 +315,10 @@ impl Key {
             CHANGE => Self::Change(narrow(id)?, person(id)?),
             COPY_CURSORS => Self::CopyCursors(Slot(short(id)?)),
             NOTES => Self::Notes(party(id)?),
+            SHARED_BILL => Self::SharedBill(PaymentId::from_raw(wide(id)?)),
+            DORMANT_RIDES => {
+                Self::DormantRides(RiderId::from_raw(narrow(id)?), RegionId::new(short(id)?)?)
+            }
             SECRET => Self::Secret(party(id)?),
             TOMBSTONE => Self::Tombstone(party(id)?),
             LOGINS => Self::Logins(Person::Party(party(id)?)),
@@ -380,6 +397,8 @@ const DEFERRED_PERSON_COPY: u8 = 46;
 const COPY_CURSORS: u8 = 47;
 const TRAVEL_TIMES: u8 = 50;
 const NOTES: u8 = 51;
+const SHARED_BILL: u8 = 52;
+const DORMANT_RIDES: u8 = 53;
 
 fn party_bytes(party: Party) -> Vec<u8> {
     Key::of_party(party).to_bytes()
@@ -449,6 +468,8 @@ impl fmt::Debug for Key {
             Self::Accounts(slot) => write!(f, "books.{}", slot.0),
             Self::Contacts(party) => write!(f, "{party}/contacts"),
             Self::Notes(party) => write!(f, "{party}/notes"),
+            Self::SharedBill(id) => write!(f, "{id}/shared"),
+            Self::DormantRides(id, region) => write!(f, "{id}/dormant.{region}"),
             Self::Stamps(person) => write!(f, "{person}/stamps"),
             Self::DeferredPersonCopy(person) => write!(f, "{person}/waiting"),
             Self::Change(position, person) => write!(f, "change.{position}/{person}"),

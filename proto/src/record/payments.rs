@@ -1,9 +1,9 @@
 //! Payments by card and in cash, refunds, and accounts. Amounts are in minor units of their
 //! currency.
 
-use super::pricing::fare::{Currency, ReviewReason};
+use super::pricing::fare::{Breakdown, Currency, ReviewReason};
 use super::{CityId, VehicleType};
-use crate::ids::{BookingId, DriverId, PaymentId, RiderId, TripId};
+use crate::ids::{BookingId, DriverId, PaymentId, RegionId, RiderId, TripId};
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -200,6 +200,9 @@ pub enum PaymentState {
     WrittenOff,
     /// The bill was not charged at once. The payer can pay it, and the office can settle it.
     Waiting(Wait),
+    /// A wallet pays it as soon as another region responds: see [`SharedBill`].
+    /// Needs feature level 4.
+    AwaitsRegion,
 }
 
 /// What becomes of a waiting bill unless its payer pays it.
@@ -211,6 +214,8 @@ pub enum Wait {
     Office,
     /// The office settles it, because the payer has objected.
     Objected,
+    /// It is a raise, which only its payer can accept. Needs feature level 4.
+    Payer,
 }
 
 impl PaymentState {
@@ -261,6 +266,14 @@ pub struct Payment {
     pub objected_at: Option<WallMs>,
     /// Why the payer has objected, in their own words, with a line for each objection.
     pub objection: Option<String>,
+    /// The parts of `total_minor`. An older payment gets them before its first correction.
+    /// Needs feature level 4.
+    pub breakdown: Option<Breakdown>,
+    /// What the office has told the payer about a raise. Needs feature level 4.
+    pub raise_reason: Option<String>,
+    /// The region whose bill for the same ride stands. This one was reversed.
+    /// Needs feature level 4.
+    pub billed_in: Option<RegionId>,
 }
 
 impl Payment {
@@ -273,7 +286,18 @@ impl Payment {
     /// Returns what the driver's partition must know about its current state.
     pub fn earning(&self) -> Earning {
         let Self { id: payment, payee: driver, driver_minor: minor, currency, .. } = *self;
-        Earning { payment, driver, minor, currency, is_collected: self.state == PaymentState::Paid }
+        let is_collected = self.state == PaymentState::Paid;
+        let is_reduced = self.breakdown.is_some() && self.total_minor < self.billed_minor;
+        let kind = is_reduced.then_some(EarningKind::Reduced);
+        Earning { payment, driver, minor, currency, is_collected, kind }
+    }
+
+    /// Returns how it was paid in the end, or how it is to be paid.
+    pub const fn paid_by(&self) -> Collection {
+        match (self.state, &self.card) {
+            (PaymentState::Paid, Some(_)) => Collection::Card,
+            _ => self.collection,
+        }
     }
 
     /// Returns the ride that it is for.
@@ -307,15 +331,18 @@ pub enum Standing {
     Debt,
     /// The bill waits, so the payer owes nothing yet.
     Waiting,
-    /// A tip is never a debt.
-    Tip,
-    /// The driver has reported unpaid cash, and the office has yet to check the bill. One such bill
-    /// is no debt, but two are.
+    /// A tip is never a debt, and neither is a bill that waits for another region.
+    NoDebt,
+    /// The driver has reported unpaid cash, or a cash ride has a fee, and the office has yet to
+    /// check the bill. One such bill is no debt, but two are.
     UncheckedCash,
+    /// A raise is no debt either, but its payer is asked. Needs feature level 4.
+    Raise,
 }
 
-/// A driver's part of a payment, as the payer's outbox sends it to the driver's partition. The
-/// amount only falls, so repeats and reordering do no harm.
+/// A driver's part of a payment, as the payer's outbox sends it to the driver's partition. The part
+/// of a bill only falls, so repeats and reordering do no harm. All other messages are sent for a
+/// payment at most once, and the driver's record recognises their repeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Earning {
     pub payment: PaymentId,
@@ -324,6 +351,53 @@ pub struct Earning {
     pub currency: Currency,
     /// False if the office has reduced a bill that is still unpaid.
     pub is_collected: bool,
+    /// `None` for the driver's part as it was billed. Needs feature level 4.
+    pub kind: Option<EarningKind>,
+}
+
+/// What the amount of an [`Earning`] is. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EarningKind {
+    /// The driver's part of a reduced bill. Only their partition knows whether it is still held, so
+    /// that one writes the row of the daybook.
+    Reduced,
+    /// Cash that the driver got after all, and so owes the firm.
+    CashKept,
+    /// Tax and commission of a cash ride, which the driver owes in another region instead.
+    Reversed,
+}
+
+/// Who has received the cash for an unpaid payment. Needs feature level 4.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CashReceiver {
+    #[default]
+    Office,
+    Driver,
+}
+
+/// A bill that this region cannot finish alone. It is stored until no other region is needed.
+/// Needs feature level 4.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedBill {
+    /// The payment as it is now, without personal data. A paid one is in the archive, which a
+    /// command can't read.
+    pub payment: Payment,
+    /// Whether it is for a ride, and not a fee.
+    pub is_completed: bool,
+    /// False while the region in which the trip began may have billed it too.
+    pub is_confirmed: bool,
+    /// The region whose wallet pays, unless that is this one.
+    pub wallet_in: Option<RegionId>,
+}
+
+/// What has become of a bill at the wallet in another region. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Debit {
+    Covered,
+    /// The wallet was debited, and is now in debt.
+    Overdrawn,
+    /// That wallet no longer exists.
+    WalletGone,
 }
 
 /// What automatic charges have taken of a payer's allowance on one day.
@@ -378,6 +452,15 @@ pub struct Refunds {
     pub state: RefundState,
     /// The ride, for rows of the daybook.
     pub ride: Ride,
+    /// The parts of `paid_minor`. Needs feature level 4.
+    pub breakdown: Option<Breakdown>,
+    /// The part of `refunded_minor` that was for extras. Needs feature level 4.
+    pub refunded_extras_minor: Option<u64>,
+    /// The part of the last refund that is for extras. Needs feature level 4.
+    pub extras_minor: Option<u64>,
+    /// How often the bill was raised. The count is here because this record is live for as long as
+    /// a raise is possible. Needs feature level 4.
+    pub raises: Option<u8>,
 }
 
 /// What has gone back to a payer according to the provider, also without the cluster.
@@ -419,9 +502,9 @@ pub enum Account {
     Drivers,
     /// What the providers have collected.
     Provider,
-    /// What riders never paid, and what their banks took back.
+    /// What riders never paid and what their banks took back, without tax and commission.
     Losses,
-    /// Refunds, reductions of bills, and adjustments of drivers' balances.
+    /// What the firm bears of refunds and reductions, and adjustments of drivers' balances.
     Corrections,
     /// What the firm has paid out itself, to drivers and as refunds of cash, less the cash that it
     /// has received.
@@ -436,6 +519,9 @@ pub enum Account {
     Funding,
     /// What the firm's card terminals have collected, by the reports of drivers.
     Terminals,
+    /// What wallets in other regions have paid for this one's rides, less the reverse.
+    /// Needs feature level 4.
+    Regions,
 }
 
 impl Account {
@@ -456,6 +542,7 @@ impl Account {
             Self::Wallets => "wallets",
             Self::Funding => "funding",
             Self::Terminals => "terminals",
+            Self::Regions => "regions",
         }
     }
 }
@@ -486,6 +573,12 @@ pub enum AdjustmentKind {
     Reduction,
     /// A tip after the ride was collected.
     Tip,
+    /// A raise was collected. Needs feature level 4.
+    Raise,
+    /// The driver has the cash of a fare that was unpaid. Needs feature level 4.
+    CashKept,
+    /// A cash ride is billed in another region instead. Needs feature level 4.
+    Reversal,
 }
 
 /// A change of a driver's money, other than by the end of a ride.
@@ -533,7 +626,7 @@ pub struct PastAdjustment {
     pub adjustment: Adjustment,
     /// The trip, if the adjustment is about one.
     pub trip: Option<TripId>,
-    /// Who made it, and why. `None` for a reduction or a tip.
+    /// Who made it, and why. `None` unless that was a member of staff.
     pub signature: Option<Signature>,
     /// The driver's balance and held earnings after it, in its currency.
     pub owed_minor: i64,

@@ -5,7 +5,7 @@ use super::notifications::{Contact, Device};
 use super::payments::Card;
 use super::people::party::{Pin, Tombstone};
 use super::rides::driver::Kyc;
-use super::{Ban, CityId, Phone, Vehicle};
+use super::{Ban, Booking, CityId, Phone, Vehicle};
 use crate::ids::RegionId;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
@@ -73,6 +73,22 @@ pub struct Stamps {
     pub home: Option<RegionId>,
     /// It stays as long as the person does, even after the tombstone has expired.
     pub erasure: Option<Tombstone>,
+    /// `Some(true)` if the rider has had a ride for later, of which other regions may have a copy.
+    /// Needs feature level 4.
+    pub has_booked_ahead: Option<bool>,
+}
+
+/// A rider's rides for later that have no driver, as one region has them. Another region keeps this
+/// copy, and adopts the rides if it replaces the first. Needs feature level 4.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DormantRides {
+    /// The id of the cluster that has sent them.
+    pub cluster: u64,
+    /// The rider's position in its change feed, which orders the copies.
+    pub position: u64,
+    /// When they were sent.
+    pub sent_at: WallMs,
+    pub bookings: Vec<Booking>,
 }
 
 /// How far another region has the people of a partition.

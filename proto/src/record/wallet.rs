@@ -33,6 +33,9 @@ pub struct Wallet {
     /// When a debt was last written off. The trips that had ended by then can't be refunded,
     /// because the rider has not paid all of them.
     pub written_off_at: Option<WallMs>,
+    /// The bills of other regions that it has paid, and when, so that a repeat is recognised.
+    /// Needs feature level 4.
+    pub paid_elsewhere: Option<Vec<(TripId, WallMs)>>,
 }
 
 /// The money that a wallet sets aside for a booking.
@@ -113,6 +116,8 @@ pub enum Cause {
     ShareReturned(TripId),
     /// A tip after the trip.
     Tip(TripId),
+    /// The fare or fee of a trip in another region. Needs feature level 4.
+    BillElsewhere(TripId),
 }
 
 /// A line of a wallet's statement, in the archive.

@@ -32,7 +32,7 @@ use crate::record::logins::{Logins, Person};
 use crate::record::matching::explain::Explanation;
 use crate::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use crate::record::notifications::RecipientDetails;
-use crate::record::payments::{Accounts, DayTotal, PastAdjustment, Refunds};
+use crate::record::payments::{Accounts, CashReceiver, DayTotal, PastAdjustment, Refunds};
 use crate::record::people::notes::Notes;
 use crate::record::people::party::Party;
 use crate::record::people::search::{FoundPeople, SearchText};
@@ -579,6 +579,8 @@ Actors(ActorRequest) {
         /// The amount. `None` refunds all that is left.
         minor: Option<u64>,
         idempotency: Option<Idempotency>,
+        /// The part of the amount that is for extras. Needs feature level 4.
+        extras_minor: Option<u64>,
     } -> Refunds, |request| Route::Slot(request.payment.slot());
     /// Returns the balances of a partition's bookkeeping accounts.
     GetAccounts {
@@ -697,10 +699,12 @@ Actors(ActorRequest) {
         rested_before: WallMs,
     } -> bool, |request| Route::Slot(request.driver.slot());
 
-    /// Cancels the payment intent, and marks the amount as paid in cash at the office.
+    /// Cancels the payment intent, and marks the amount as paid in cash.
     RecordCash {
         payment: PaymentId,
         idempotency: Option<Idempotency>,
+        /// `None` for the office. Needs feature level 4.
+        receiver: Option<CashReceiver>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
     /// Cancels the payment intent, if there is one, and stores the amount that staff have set for a
     /// payment that has failed or awaits review.
@@ -709,6 +713,8 @@ Actors(ActorRequest) {
         /// What the payer is to pay.
         minor: u64,
         idempotency: Option<Idempotency>,
+        /// The part of the reduction that removes extras. Needs feature level 4.
+        extras_minor: Option<u64>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
     /// Reads a booking and its trip.
     GetRide {
@@ -744,6 +750,11 @@ Actors(ActorRequest) {
     GetNotes {
         party: Party,
     } -> Notes, |request| Route::Slot(request.party.slot());
+    /// Gives up a refund under way, unless the payment provider has it. Needs feature level 4.
+    AbandonRefund {
+        payment: PaymentId,
+        number: u16,
+    } -> PaymentReply, |request| Route::Slot(request.payment.slot());
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

@@ -258,6 +258,11 @@ pub(super) fn receipt(receipt: &Receipt, now: WallMs) -> String {
     let late_tip = |tip: &api::LateTip| {
         Some(format!("{}, {}", price(tip.amount_minor)?, status_name(&tip.status)))
     };
+    let raise =
+        |it: &api::Raise| Some(format!("{}, {}", price(it.amount_minor)?, status_name(&it.status)));
+    let raises =
+        receipt.raises.iter().filter_map(raise).reduce(|all, next| format!("{all}; {next}"));
+    let has_other_tax = receipt.tax_minor != receipt.fare.as_ref().map_or(0, |fare| fare.tax_minor);
     let status = status_name(&receipt.payment_status);
     let payment = match &receipt.payment_method {
         Some(method) => format!("{method}, {status}"),
@@ -291,8 +296,11 @@ pub(super) fn receipt(receipt: &Receipt, now: WallMs) -> String {
             if receipt.settled_minor.is_some() { "reduced to" } else { "total" },
             price(receipt.total_minor),
         ),
+        ("refunded", Some(receipt.refunded_minor).filter(|minor| *minor > 0).and_then(price)),
+        ("tax in what is paid", price(receipt.tax_minor).filter(|_| has_other_tax)),
         ("driver's share", receipt.driver_minor.and_then(price)),
         ("payment", Some(payment)),
+        ("raises", raises),
         ("late tip", receipt.late_tip.as_ref().and_then(late_tip)),
     ])
 }

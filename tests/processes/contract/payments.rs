@@ -8,8 +8,8 @@ use testkit::{Request, booking_body, eventually, unknown};
 
 /// Codes that need months, a slow provider, another currency or a second region. Other tests reach
 /// them.
-pub(super) const CODES_TESTED_ELSEWHERE: [&str; 3] =
-    ["AMOUNT_NOT_ROUND", "REFUND_TOO_LATE", "REFUND_PROCESSING"];
+pub(super) const CODES_TESTED_ELSEWHERE: [&str; 4] =
+    ["AMOUNT_NOT_ROUND", "AWAITS_REGION", "REFUND_TOO_LATE", "REFUND_PROCESSING"];
 
 /// The body of a request for a Checkout page.
 fn checkout_body() -> serde_json::Value {
@@ -18,6 +18,10 @@ fn checkout_body() -> serde_json::Value {
 
 fn amount(minor: u32) -> serde_json::Value {
     json!({ "amount_minor": minor })
+}
+
+fn raise(minor: u32, extras_minor: u32) -> serde_json::Value {
+    json!({ "amount_minor": minor, "extras_minor": extras_minor, "reason": "A toll" })
 }
 
 impl Contract {
@@ -86,6 +90,10 @@ impl Contract {
         }
         let settle = format!("POST /v1/payments/{payment}/settlement");
         self.assert_refused(&settle, "PAYMENT_NOT_FOUND", |a| a.json(&amount(1))).await;
+        for (step, body) in [("raises", raise(1, 0)), ("abandon-refund", json!({ "refund": 1 }))] {
+            let what = format!("POST /v1/payments/{payment}/{step}");
+            self.assert_refused(&what, "PAYMENT_NOT_FOUND", |a| a.key(&what).json(&body)).await;
+        }
         let tip = format!("POST /v1/trips/{}/tip", unknown(7).trip);
         self.assert_refused(&tip, "TRIP_NOT_FOUND", |a| a.rider(&rider).json(&amount(1))).await;
     }
@@ -137,6 +145,11 @@ impl Contract {
         self.refuses_key_of(&unban, &object, |request| request).await;
         let settle = format!("POST /v1/payments/{payment}/settlement");
         self.assert_refused(&settle, "SETTLEMENT_TOO_LARGE", |a| a.json(&amount(1_000_000))).await;
+        let raises = format!("POST /v1/payments/{payment}/raises");
+        self.assert_refused(&raises, "RAISE_CLOSED", |a| a.key("early").json(&raise(1, 0))).await;
+        for what in [&settle, &raises] {
+            self.assert_refused(what, "INVALID_EXTRAS", |a| a.key(what).json(&raise(1, 2))).await;
+        }
         self.assert_key_reuse_refused(&settle, amount(500), amount(400), |request| request).await;
         let setup = emulator.save_card(&self.cluster, &rider, "pm_card_visa").await;
         let saved = json!({ "setup": setup });
@@ -157,6 +170,8 @@ impl Contract {
         let much = json!({ "amount_minor": 1_000_000 });
         self.assert_refused(&refund, "REFUND_TOO_LARGE", |request| request.key("much").json(&much))
             .await;
+        self.assert_refused(&refund, "INVALID_EXTRAS", |a| a.key("toll").json(&raise(1, 2))).await;
+        self.assert_key_reuse_refused(&raises, raise(1, 0), raise(2, 0), |request| request).await;
         let one = json!({ "amount_minor": 1 });
         self.assert_key_reuse_refused(&refund, one, json!({ "amount_minor": 2 }), |request| {
             request

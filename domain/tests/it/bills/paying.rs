@@ -19,7 +19,14 @@ fn ride(method: Method, north_m: u32) -> World {
 }
 
 fn settle(world: &mut World, minor: u64) -> Result<(), Code> {
-    world.apply(Command::SettleBill { payment: world.payment_id(), minor, intent: None }).map(drop)
+    world
+        .apply(Command::SettleBill {
+            payment: world.payment_id(),
+            minor,
+            intent: None,
+            extras_minor: None,
+        })
+        .map(drop)
 }
 
 #[test]
@@ -51,8 +58,12 @@ fn the_first_decision_about_a_waiting_bill_wins() {
     let (payer, timer) =
         (Command::PayAgain { payment, cancelled: None }, Command::ChargeAfterNotice { payment });
     let objection = Command::ObjectToBill { payment, reason: None };
-    let [half, nothing] =
-        [1_498, 0].map(|minor| Command::SettleBill { payment, minor, intent: None });
+    let [half, nothing] = [1_498, 0].map(|minor| Command::SettleBill {
+        payment,
+        minor,
+        intent: None,
+        extras_minor: None,
+    });
     for (decisions, paid_minor, earnings) in [
         (&[&payer, &half, &timer, &objection, &payer][..], 2_996, (2_240, vec![])),
         (&[&timer, &objection, &nothing, &payer], 2_996, (2_240, vec![])),

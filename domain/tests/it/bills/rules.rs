@@ -147,7 +147,7 @@ fn check_rules(rides: &[Ride], seeded_bugs: SeededBugs) -> Result<(), TestCaseEr
                     minor <= 2 * measured_minor,
                 )
             }
-            Bill::Cancellation { fee_minor } | Bill::NoShow { fee_minor } => {
+            Bill::Cancellation { fee_minor, .. } | Bill::NoShow { fee_minor, .. } => {
                 (fee_minor, true, true)
             }
         };

@@ -360,7 +360,7 @@ impl World {
         };
         Some(match wait {
             Wait::Notice { .. } => Collected::AfterNotice(total_minor),
-            Wait::Office | Wait::Objected => Collected::ByOffice(total_minor),
+            Wait::Office | Wait::Objected | Wait::Payer => Collected::ByOffice(total_minor),
         })
     }
 

@@ -444,7 +444,7 @@ fn brief(entity: &Entity) -> String {
             let quiet = if trip.rider_card.quiet_ride { " quiet" } else { "" };
             let money = match trip.bill {
                 None => String::new(),
-                Some(Bill::Cancellation { fee_minor } | Bill::NoShow { fee_minor }) => {
+                Some(Bill::Cancellation { fee_minor, .. } | Bill::NoShow { fee_minor, .. }) => {
                     format!(" fee {fee_minor}")
                 }
                 Some(Bill::Ride { fare, distance_m, moving_ms, paused_ms, .. }) => {

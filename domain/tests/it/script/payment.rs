@@ -129,7 +129,7 @@ impl Stage {
             }
             ["refund", name, minor] => {
                 let payment = Box::new(self.payment(payment(name)));
-                Command::StartRefund { payment, minor: minor.parse().ok() }
+                Command::StartRefund { payment, minor: minor.parse().ok(), extras_minor: None }
             }
             ["refunded", name, n] => settled(payment(name), n, true),
             ["not-refunded", name, n] => settled(payment(name), n, false),

@@ -8,6 +8,7 @@ use crate::payments::views::{payment_status, review_reason};
 use crate::people::views::{initiator, mean, vehicle};
 use crate::pricing::views::fare_lines;
 use crate::rides::car::Approach;
+use domain::payments::bill;
 use domain::payments::payment::is_charged;
 use domain::pricing::measure;
 use domain::rides::trip::waiting;
@@ -135,12 +136,14 @@ pub(crate) fn first_payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentI
     if trip.bill.map_or(0, |bill| bill.total_minor()) == 0 {
         return (api::PaymentStatus::NothingToPay, None);
     }
+    let is_local = [trip.id.region(), trip.booking.region()] == [trip.region; 2];
     let is_paid = matches!(
         trip.collection,
-        Collection::CASH_PAID | Collection::TERMINAL | Collection::Account | Collection::Wallet
-    );
-    let waits =
-        matches!(trip.collection, Collection::Card | Collection::Wallet | Collection::NOT_PAID)
+        Collection::CASH_PAID | Collection::TERMINAL | Collection::Account
+    ) || trip.collection == Collection::Wallet && is_local;
+    let is_cash_fee = trip.collection == Collection::NOT_PAID && trip.state == TripState::Cancelled;
+    let waits = is_cash_fee
+        || matches!(trip.collection, Collection::Card | Collection::Wallet | Collection::NOT_PAID)
             && trip.review.is_some_and(|reason| reason != ReviewReason::LowPrice);
     let status = match (is_charged(trip), is_paid) {
         (false, _) => return (api::PaymentStatus::Pending, None),
@@ -349,8 +352,24 @@ fn late_tip(relation: Relation, tip: &Payment) -> Option<api::LateTip> {
     })
 }
 
-/// Returns the receipt of a trip, or `TRIP_NOT_OVER`. `payments` are those of its bill and of its
-/// late tip, as far as they exist. A driver sees no refunds.
+/// Shows a raise, unless it was withdrawn. Its driver learns only that one was paid.
+fn raise(relation: Relation, reply: &PaymentReply) -> Option<api::Raise> {
+    let PaymentReply { payment, refunds, .. } = reply;
+    let is_driver = relation == Relation::Driver;
+    let is_shown = payment.state == PaymentState::Paid || !is_driver && !payment.state.is_settled();
+    let refunds = refunds.filter(|_| !is_driver);
+    (payment.id.is_raise() && is_shown).then(|| api::Raise {
+        payment_id: payment.id,
+        amount_minor: payment.total_minor,
+        refunded_minor: refunds.map_or(0, |it| it.refunded_minor),
+        tax_minor: bill::tax_minor(payment, refunds.as_ref()).unwrap_or(0),
+        reason: payment.raise_reason.clone().filter(|_| !is_driver),
+        status: payment_status(payment.state),
+    })
+}
+
+/// Returns the receipt of a trip, or `TRIP_NOT_OVER`. `payments` are those of its bill, its raises
+/// and its late tip, as far as they exist. A driver sees no refunds.
 pub(crate) fn receipt(
     reader: Reader,
     trip: Trip,
@@ -365,10 +384,6 @@ pub(crate) fn receipt(
     let city = booking.requirements.city;
     let last_step = trip.transitions.last().filter(|_| trip.state.is_over());
     let ended_at_ms = last_step.ok_or(Code::TripNotOver)?.taken_at().0;
-    let platform = trip.bill.map(|bill| match bill {
-        Bill::Ride { fare, .. } => fare.platform_minor,
-        Bill::Cancellation { .. } | Bill::NoShow { .. } => 0,
-    });
     let find = |id| payments.iter().find(|reply| reply.payment.id == id);
     let ride = find(PaymentId::of(trip.id));
     let tip = find(PaymentId::of_tip(trip.id));
@@ -377,6 +392,9 @@ pub(crate) fn receipt(
     let billed_minor = trip.bill.map_or(0, |bill| bill.total_minor());
     let driver_minor =
         trip.bill.map(|bill| reduced.map_or(bill.driver_minor(), |it| it.driver_minor));
+    let parts = ride.and_then(|it| it.payment.breakdown).or_else(|| Some(trip.bill?.breakdown()));
+    let private = ride.filter(|_| relation != Relation::Driver);
+    let final_tax_minor = private.and_then(|it| bill::tax_minor(&it.payment, refunds.as_ref()));
     let (first_status, payment_id) = first_payment(&trip);
     let status = ride.map_or(first_status, |it| payment_status(it.payment.state));
     Ok(api::Receipt {
@@ -397,10 +415,12 @@ pub(crate) fn receipt(
         settled_minor: reduced.map(|it| it.total_minor),
         late_tip: tip.and_then(|it| late_tip(relation, &it.payment)),
         refunded_minor: refunds.map_or(0, |it| it.refunded_minor),
-        platform_fee_minor: platform.filter(|_| !for_rider),
+        raises: payments.iter().filter_map(|it| raise(relation, it)).collect(),
+        tax_minor: final_tax_minor.unwrap_or(parts.unwrap_or_default().tax_minor),
+        platform_fee_minor: parts.filter(|_| !for_rider).map(|it| it.platform_minor),
         driver_minor: driver_minor.filter(|_| !for_rider),
         currency: trip.quote.tariff.currency.to_string(),
-        payment_method: payment_method(trip.collection),
+        payment_method: payment_method(private.map_or(trip.collection, |it| it.payment.paid_by())),
         payment_status: visible_status(relation, &trip, status),
         payment_id,
         rider: trip.rider_card.name,

@@ -16,12 +16,12 @@ use tokio::time::{sleep, timeout};
 /// request, which also shows that the test's requests reach those records.
 const NEED_THE_DATABASE: &str = "booking booking_link booking_route bookings cancellation_fee \
     city_market daybook_totals driven driver_statement driver_totals explain extras follow \
-    list_adjustments list_daybook look_up_payment payment read_split read_wallet receipt \
-    rider_totals trail trip";
+    list_adjustments list_daybook look_up_payment payment raise_bill read_split \
+    read_wallet receipt rider_totals trail trip";
 
 /// The other operations that are compared. Most of the commands are refused for an old ride.
-const MAY_NEED_THE_DATABASE: &str = "active add_tip another_car answer_safety_check arrive books \
-    can_accept \
+const MAY_NEED_THE_DATABASE: &str = "abandon_refund active add_tip another_car \
+    answer_safety_check arrive books can_accept \
     can_book cancel_booking cancel_trip change_booking driver end events follow_link itinerary \
     launch list_bookings list_drivers list_holds list_trips list_unpaid_payments locate no_show \
     object_to_bill offer_booking offers pause pay pay_share promised_bookings rate_trip \
@@ -193,6 +193,9 @@ fn probes_of(method: &str, path: &str, spec: &Value, city: &City, history: &Hist
     if operation == "refund_payment" {
         // A refund that succeeded would change the next responses.
         body["amount_minor"] = json!(100_000);
+    } else if operation == "raise_bill" {
+        // So would a raise. This one is refused after its bill and its trip were read.
+        body["extras_minor"] = json!(100_000);
     }
     let mut probes = Vec::new();
     for target in targets {

@@ -24,6 +24,8 @@ pub struct RiderChanges {
     /// The calling code that the SMS service gives to numbers without one, such as 351. Adding this
     /// code to a number does not make it another number.
     pub calling_code: Option<u16>,
+    /// `Some(true)` hides the rides that have ended from the rider. Needs feature level 4.
+    pub hides_history: Option<bool>,
 }
 
 /// New values for the details of a driver. `None` keeps a value, and `Some(None)` removes it.

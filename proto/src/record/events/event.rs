@@ -122,6 +122,8 @@ pub enum EventKind {
         state: PaymentState,
         /// The amount to collect.
         total_minor: u64,
+        /// The tax in what the payer pays after this event. Needs feature level 4.
+        tax_minor: Option<u64>,
     },
     /// The provider has confirmed a refund.
     PaymentRefunded {
@@ -131,6 +133,8 @@ pub enum EventKind {
         minor: u64,
         /// The sum of all refunds of the payment, in minor units.
         refunded_minor: u64,
+        /// The tax in what the payer pays after this event. Needs feature level 4.
+        tax_minor: Option<u64>,
     },
     /// A booking ended an offer that has not become a trip. Each offer of a booking either becomes
     /// a trip or has one such event.
@@ -160,6 +164,8 @@ pub enum EventKind {
         refunded_minor: u64,
         /// The sum of its open and lost disputes now, in minor units.
         disputed_minor: u64,
+        /// The tax in what the payer pays after this event. Needs feature level 4.
+        tax_minor: Option<u64>,
     },
     /// A rider or driver was erased.
     Erased,

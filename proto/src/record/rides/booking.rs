@@ -359,6 +359,9 @@ pub struct Booking {
     /// inherits it.
     pub follows_lost_car: Option<bool>,
     pub unbilled_ride: Option<Box<UnbilledRide>>,
+    /// See [`Self::wallet_region`]. Only a replacement in another region needs it.
+    /// Needs feature level 4.
+    pub wallet_in: Option<RegionId>,
 }
 
 /// A ride that a driver has started without a network, on a trip that was cancelled meanwhile. It
@@ -428,7 +431,13 @@ impl Booking {
             sms_failed: false,
             follows_lost_car: None,
             unbilled_ride: None,
+            wallet_in: None,
         }
+    }
+
+    /// Returns the region whose wallet pays, which is the one where the ride was first booked.
+    pub fn wallet_region(&self) -> RegionId {
+        self.wallet_in.unwrap_or(self.id.region())
     }
 
     /// Returns the payment method that rider and driver see.

@@ -3,8 +3,8 @@
 use super::booking::Offer;
 use super::itinerary::{Action, Itinerary};
 use super::trip::DriverCard;
-use crate::ids::{DriverId, OfferId, TripId};
-use crate::record::payments::Hold;
+use crate::ids::{DriverId, OfferId, PaymentId, TripId};
+use crate::record::payments::{AdjustmentKind, Hold};
 use crate::record::people::party::{Ban, Profile, Rating};
 use crate::record::people::vehicle::{Capabilities, Vehicle};
 use crate::record::pricing::fare::Currency;
@@ -135,6 +135,12 @@ pub struct Driver {
     pub tipped: VecDeque<TripId>,
     /// How many adjustments staff have made.
     pub adjustments: u32,
+    /// The last raises, late cash and reversals, for the same reason as `tipped`.
+    /// Needs feature level 4.
+    pub posted: Option<VecDeque<(PaymentId, AdjustmentKind)>>,
+    /// The numbers of earlier licences, each with the time at which it was replaced, oldest first.
+    /// No ride stores one, so that an erasure removes them all. Needs feature level 4.
+    pub former_licences: Option<Vec<(WallMs, String)>>,
 }
 
 /// How many trips a driver completed on one day.

@@ -53,6 +53,24 @@ pub struct Rider {
     pub tipped: Vec<(TripId, WallMs)>,
     /// The last cancelled trips and when they ended, oldest first. An emergency names their cars.
     pub lost_trips: Option<Vec<(TripId, WallMs)>>,
+    /// `None` if the rider sees all their rides. Needs feature level 4.
+    pub history_start: Option<Box<HistoryStart>>,
+}
+
+/// When somebody opened a caller's record with nothing but its phone. They may not be the caller,
+/// so they see no earlier ride. Staff see all. Needs feature level 4.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryStart {
+    pub at: WallMs,
+    /// The bookings that were open then, newest first.
+    pub open: Vec<BookingId>,
+}
+
+impl HistoryStart {
+    /// Returns true if the rider may see a booking.
+    pub fn shows(&self, booking: BookingId) -> bool {
+        booking.created_at() >= self.at || self.open.contains(&booking)
+    }
 }
 
 impl Rider {

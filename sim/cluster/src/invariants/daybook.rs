@@ -2,7 +2,8 @@
 //! the cluster collects, commission and tax of the rows are what the accounts have.
 
 use super::Violation;
-use api::{Accounts, DaybookOutcome, DaybookRow};
+use super::books::is_ride;
+use api::{Accounts, DaybookRow};
 use proto::BookingId;
 use std::collections::BTreeMap;
 
@@ -11,25 +12,22 @@ pub const INVARIANT: &str = "the daybook has each ride once";
 
 /// Compares all rows with the bookings that are known to have ended, and with the accounts.
 pub fn check(rows: &[DaybookRow], ended: &[BookingId], books: &Accounts) -> Vec<Violation> {
-    use DaybookOutcome::{Correction, Refund, Tip, WriteOff};
     let mut counts: BTreeMap<BookingId, usize> = ended.iter().map(|id| (*id, 0)).collect();
-    for row in
-        rows.iter().filter(|row| !matches!(row.outcome, Refund | WriteOff | Correction | Tip))
-    {
-        *counts.entry(row.booking_id).or_default() += 1;
+    for booking in rows.iter().filter(|row| is_ride(row)).filter_map(|row| row.booking_id) {
+        *counts.entry(booking).or_default() += 1;
     }
     let wrong = counts.into_iter().filter(|(_, count)| *count != 1);
     let mut found: Vec<String> =
         wrong.map(|(id, count)| format!("{id} has {count} rows")).collect();
 
-    // These two accounts are only credited, so their sums are negative.
+    // Credits are negative in the accounts.
     let mut differences: BTreeMap<(&str, &str), i64> = BTreeMap::new();
     for sum in books.partitions.iter().flat_map(|partition| &partition.sums) {
         if let account @ ("revenue" | "tax") = sum.account.as_str() {
             *differences.entry((account, &sum.currency)).or_default() += sum.sum_minor;
         }
     }
-    for row in rows.iter().filter(|row| row.payment_method != "EXTERNAL") {
+    for row in rows.iter().filter(|row| row.payment_method.as_deref() != Some("EXTERNAL")) {
         for (account, minor) in [("revenue", row.platform_minor), ("tax", row.tax_minor)] {
             *differences.entry((account, &row.currency)).or_default() += minor;
         }

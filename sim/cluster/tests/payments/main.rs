@@ -190,7 +190,11 @@ impl World {
             6 => {
                 if let Some(paid) = self.settled.clone() {
                     let payment = Box::new(paid);
-                    let _busy = self.commit(Command::StartRefund { payment, minor: Some(REFUND) });
+                    let _busy = self.commit(Command::StartRefund {
+                        payment,
+                        minor: Some(REFUND),
+                        extras_minor: None,
+                    });
                 }
             }
             _ if !self.actors.is_empty() => {
@@ -423,7 +427,9 @@ fn run_with_deaths_after(steps: usize, seeded_bugs: SeededBugs) -> Result<(), St
     world.lead_for(CHARGE_STEPS);
     world.check()?;
     let payment = Box::new(world.settled.clone().ok_or("the payment is not settled")?);
-    world.commit(Command::StartRefund { payment, minor: Some(REFUND) }).unwrap();
+    world
+        .commit(Command::StartRefund { payment, minor: Some(REFUND), extras_minor: None })
+        .unwrap();
     world.lead_for(steps);
     world.finish()
 }

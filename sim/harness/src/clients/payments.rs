@@ -322,7 +322,8 @@ impl Payments {
     async fn refund(&self, paid: &Payment, rng: &mut SeededRng) {
         let payment = paid.payment_id;
         let half = rng.chance(0.5).then_some(paid.total_minor.div_ceil(2));
-        let new_booking = NewRefund { amount_minor: half, reason: "the car was late".into() };
+        let new_booking =
+            NewRefund { amount_minor: half, reason: "the car was late".into(), extras_minor: None };
         let call = self.slow.refund(payment, &new_booking).with_key(rng.key());
         match call.send().await {
             Ok(refund) if refund.status == RefundStatus::Refused => {}

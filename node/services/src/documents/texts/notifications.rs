@@ -76,7 +76,8 @@ macro_rules! ride {
          Surge: {?surge}\nDiscount for sharing: -{?discount}\nUp to the minimum fare: {?minimum}\n\
          Waiting: {?waiting}\nRounding: {?rounding}\n\
          Tax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\n\
-         Total: {billed}, with {tax} tax at {tax_rate} %\nReduced by the office: -{?reduction}\n\n"
+         Total: {billed}, with {tax} tax at {tax_rate} %\nReduced by the office: -{?reduction}\n\
+         Tax after the reduction: {?reduced_tax}\n\n"
     };
     (hi) => {
         "कहाँ से: {pickup}\nकहाँ तक: {destination}\nरास्ता: {length}, {minutes} मिनट\nड्राइवर: {driver}, {plate}\n\n\
@@ -84,7 +85,8 @@ macro_rules! ride {
          सर्ज: {?surge}\nशेयरिंग की छूट: -{?discount}\nन्यूनतम किराए तक: {?minimum}\n\
          इंतज़ार: {?waiting}\nराउंड ऑफ़: {?rounding}\n\
          टैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\n\
-         कुल: {billed}, जिसमें {tax_rate} % की दर से {tax} टैक्स है\nबिल में कटौती: -{?reduction}\n\n"
+         कुल: {billed}, जिसमें {tax_rate} % की दर से {tax} टैक्स है\nबिल में कटौती: -{?reduction}\n\
+         कटौती के बाद टैक्स: {?reduced_tax}\n\n"
     };
     (pt) => {
         "De: {pickup}\nPara: {destination}\nPercurso: {length} em {minutes} min\nMotorista: {driver}, {plate}\n\n\
@@ -92,7 +94,8 @@ macro_rules! ride {
          Procura elevada: {?surge}\nDesconto de partilha: -{?discount}\nAté ao preço mínimo: {?minimum}\n\
          Espera: {?waiting}\nArredondamento: {?rounding}\n\
          IVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\n\
-         Total: {billed}, com {tax} de IVA a {tax_rate} %\nRedução: -{?reduction}\n\n"
+         Total: {billed}, com {tax} de IVA a {tax_rate} %\nRedução: -{?reduction}\n\
+         IVA após a redução: {?reduced_tax}\n\n"
     };
 }
 
@@ -198,7 +201,7 @@ const fn english(message: Message) -> [&'static str; 2] {
             "Fee for a cancelled ride: {total}",
             concat!(
                 "Hello {rider},\n\nyou cancelled after the driver was on the way. The fee is {total}.\n",
-                "We have already taken off {?reduction}.\n\n",
+                "We have already taken off {?reduction}.\nThe fee includes {?tax} of tax.\n\n",
                 sale!(en)
             ),
         ],
@@ -284,7 +287,19 @@ const fn english(message: Message) -> [&'static str; 2] {
         Message::Refund => [
             "Refund: {amount}",
             concat!(
-                "Hello {rider},\n\nyou get back {amount} of the {total} for your ride.\n\n",
+                "Hello {rider},\n\nyou get back {amount} of the {total} for your ride.\n",
+                "What you pay in the end includes {?tax} of tax.\n\n",
+                sale!(en)
+            ),
+        ],
+        Message::BillRaised => [
+            "Please check an addition to your bill: {total}",
+            "Our office asks you to pay {total} more for a ride. Nothing is charged unless you agree.",
+        ],
+        Message::RaiseReceipt => [
+            "Receipt for an addition to your bill: {total}",
+            concat!(
+                "Hello {rider},\n\nyou have paid {total} more for your ride, with {tax} of tax.\n\n",
                 sale!(en)
             ),
         ],
@@ -369,7 +384,7 @@ const fn hindi(message: Message) -> [&'static str; 2] {
             "रद्द की गई राइड का शुल्क: {total}",
             concat!(
                 "नमस्ते {rider},\n\nआपने ड्राइवर के निकलने के बाद राइड रद्द की। शुल्क {total} है।\n",
-                "इसमें से {?reduction} पहले ही घटा दिए गए हैं।\n\n",
+                "इसमें से {?reduction} पहले ही घटा दिए गए हैं।\nशुल्क में {?tax} टैक्स शामिल है।\n\n",
                 sale!(hi)
             ),
         ],
@@ -439,7 +454,19 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         Message::Refund => [
             "रिफ़ंड: {amount}",
             concat!(
-                "नमस्ते {rider},\n\nआपकी राइड के {total} में से {amount} वापस किए जा रहे हैं।\n\n",
+                "नमस्ते {rider},\n\nआपकी राइड के {total} में से {amount} वापस किए जा रहे हैं।\n",
+                "बची हुई राशि में {?tax} टैक्स शामिल है।\n\n",
+                sale!(hi)
+            ),
+        ],
+        Message::BillRaised => [
+            "कृपया बिल में जोड़ी गई राशि देखें: {total}",
+            "हमारा ऑफ़िस एक राइड के लिए {total} और माँग रहा है। आपकी सहमति के बिना कुछ नहीं लिया जाएगा।",
+        ],
+        Message::RaiseReceipt => [
+            "बिल में जोड़ी गई राशि की रसीद: {total}",
+            concat!(
+                "नमस्ते {rider},\n\nआपने अपनी राइड के लिए {total} और दिए, जिसमें {tax} टैक्स है।\n\n",
                 sale!(hi)
             ),
         ],
@@ -543,7 +570,7 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
             "Taxa de cancelamento: {total}",
             concat!(
                 "Olá, {rider},\n\ncancelou quando o motorista já ia a caminho. A taxa é de {total}.\n",
-                "Este valor já inclui uma redução de {?reduction}.\n\n",
+                "Este valor já inclui uma redução de {?reduction}.\nA taxa inclui {?tax} de IVA.\n\n",
                 sale!(pt)
             ),
         ],
@@ -636,7 +663,19 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
         Message::Refund => [
             "Reembolso: {amount}",
             concat!(
-                "Olá, {rider},\n\nvai receber de volta {amount} dos {total} da sua viagem.\n\n",
+                "Olá, {rider},\n\nvai receber de volta {amount} dos {total} da sua viagem.\n",
+                "O valor que fica a pagar inclui {?tax} de IVA.\n\n",
+                sale!(pt)
+            ),
+        ],
+        Message::BillRaised => [
+            "Verifique um acréscimo à sua conta: {total}",
+            "A central pede-lhe mais {total} por uma viagem. Nada é cobrado sem o seu acordo.",
+        ],
+        Message::RaiseReceipt => [
+            "Recibo de um acréscimo à sua conta: {total}",
+            concat!(
+                "Olá, {rider},\n\npagou mais {total} pela sua viagem, com {tax} de IVA.\n\n",
                 sale!(pt)
             ),
         ],
@@ -790,7 +829,7 @@ mod tests {
             (
                 "notice.fee.text",
                 "{driver}",
-                "no value driver; the values are reduction, rider, total",
+                "no value driver; the values are reduction, tax, rider, total",
             ),
         ] {
             assert!(check(&table(key, text)).unwrap_err().contains(says), "{key}");

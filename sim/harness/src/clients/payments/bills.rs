@@ -40,9 +40,10 @@ impl Payments {
         let call = match request {
             PaymentRequest::Pay => self.slow.pay(rider, payment),
             PaymentRequest::Object => self.slow.object_to_bill(rider, payment),
-            PaymentRequest::Settle(amount_minor) => self
-                .slow
-                .settle_bill(payment, &NewSettlement { amount_minor, reason: "a detour".into() }),
+            PaymentRequest::Settle(amount_minor) => self.slow.settle_bill(
+                payment,
+                &NewSettlement { amount_minor, reason: "a detour".into(), extras_minor: None },
+            ),
             PaymentRequest::Tip(amount_minor) => {
                 self.slow.add_tip(rider, payment.trip(), amount_minor)
             }
