@@ -1,6 +1,7 @@
 //! Two regions: a city moves from one to the other, and back. A drill brings the ride on a driver's
 //! phone to the other region, and finds out if the seal keys differ.
 
+mod bills;
 mod copies;
 mod moves;
 mod returns;

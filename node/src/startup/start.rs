@@ -435,6 +435,7 @@ impl NodeParts {
         spawn_restarting(tasks, "other regions", regions, RegionService::poll_regions);
         spawn_restarting(tasks, "copies for other regions", regions, RegionService::replicate);
         spawn_restarting(tasks, "transfers of bookings", regions, RegionService::transfer_bookings);
+        spawn_restarting(tasks, "shared bills", regions, RegionService::finish_shared_bills);
         spawn_restarting(tasks, "drills", regions, RegionService::conduct_drills);
         spawn_restarting(
             tasks,

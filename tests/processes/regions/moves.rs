@@ -124,7 +124,7 @@ async fn a_ride_for_later_follows_its_city_there_and_back_and_its_wallet_stays()
     let (status, out, stderr) = regions.run(&regions.two, &["take", "1"]).await;
     assert!(status == 0 && out.contains("50.00 EUR in wallets of region 1"), "{out}{stderr}");
     let moved = wait_for_status(&regions.two, &path, 200).await;
-    assert_eq!([&moved["status"], &moved["payment_method"]], ["SCHEDULED", "CASH"]);
+    assert_eq!([&moved["status"], &moved["payment_method"]], ["SCHEDULED", "WALLET"]);
     wait_for_status(&regions.one, &path, 421).await;
     let (by_ada, note) = (one.as_rider(&ada), json!({ "note": "gate 2" }));
     assert_redirected(&by_ada.post(&format!("{path}/cancel"), &json!({})).await, 2);

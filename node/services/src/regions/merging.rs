@@ -3,13 +3,14 @@
 
 use super::RegionService;
 use super::sealed::{
-    BOOKINGS_PER_REQUEST_MAX, Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _,
-    PEOPLE_PER_REQUEST_MAX,
+    BILLS_PER_REQUEST_MAX, BOOKINGS_PER_REQUEST_MAX, Copies, CopiesRequest, CopiesResponse,
+    ExportedPerson, Message as _, PEOPLE_PER_REQUEST_MAX,
 };
 use super::transfers::rider_of;
 use crate::telemetry::metrics::regions::COPIES_PATH;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::Booking;
 use proto::record::command::Command;
 use proto::record::logins::Person;
@@ -19,6 +20,7 @@ use proto::record::regions::PersonCopy;
 use proto::rpc::GetAccounts;
 use proto::{BookingId, Scope};
 use std::collections::BTreeMap;
+use tokio::sync::SemaphorePermit;
 
 fn bad_request(what: &str) -> Refusal {
     Refusal::new(Code::BadRequest, format!("body: {what}"))
@@ -69,6 +71,22 @@ impl RegionService {
             Copies::People(people) => self.merge_all(people).await?,
             Copies::Bookings(bookings) => response.adopted = self.adopt_all(bookings).await?,
             Copies::Wallets => response.wallets = self.wallets().await?,
+            Copies::RidesForLater(all) => {
+                let _places = self.admit(all.len(), PEOPLE_PER_REQUEST_MAX)?;
+                self.require_level_4()?;
+                let store =
+                    |(rider, rides)| self.submit(Command::StoreDormantRides { rider, from, rides });
+                join_all(all.into_iter().map(store))
+                    .await
+                    .into_iter()
+                    .collect::<Result<(), _>>()?;
+            }
+            Copies::Bills(questions) => {
+                let _places = self.admit(questions.len(), BILLS_PER_REQUEST_MAX)?;
+                self.require_level_4()?;
+                let answering = questions.into_iter().map(|question| self.answer(from, question));
+                response.bills = Some(join_all(answering).await);
+            }
             Copies::Documents(known) => {
                 // One list replaces the other, so it goes in both directions or in none.
                 let with_staff =
@@ -79,17 +97,26 @@ impl RegionService {
         Ok(())
     }
 
+    /// Takes a place for each of the commands that a request causes.
+    fn admit(&self, count: usize, max: usize) -> Result<SemaphorePermit<'_>, Refusal> {
+        let count = u32::try_from(count).ok().filter(|_| count <= max);
+        let count = count.ok_or_else(|| bad_request("has too many entries"))?;
+        Ok(self.merge_permits.try_acquire_many(count).map_err(|_| Code::Overloaded)?)
+    }
+
+    /// Refuses a request as a node of the previous release would, which cannot read it.
+    pub(super) fn require_level_4(&self) -> Result<(), Refusal> {
+        let level = self.ledger.watch_cluster_info().borrow().cluster.level;
+        level.require(Level::FOURTH).map_err(|refusal| bad_request(&refusal.detail))
+    }
+
     async fn merge_all(&self, people: Vec<ExportedPerson>) -> Result<(), Refusal> {
-        if people.len() > PEOPLE_PER_REQUEST_MAX {
-            return Err(bad_request("has too many people"));
-        }
+        let _places = self.admit(people.len(), PEOPLE_PER_REQUEST_MAX)?;
         if people.iter().any(|sent| sent.tenant != self.tenant_of(sent.copy.person)) {
             return Err(bad_request(
                 "has a person whose tenant has another number here, or none yet",
             ));
         }
-        let count = u32::try_from(people.len()).unwrap_or(u32::MAX);
-        let _places = self.merge_permits.try_acquire_many(count).map_err(|_| Code::Overloaded)?;
         join_all(people.into_iter().map(|sent| self.merge(sent.copy))).await.into_iter().collect()
     }
 
@@ -99,11 +126,7 @@ impl RegionService {
         &self,
         bookings: Vec<(Option<String>, Booking)>,
     ) -> Result<Vec<BookingId>, Refusal> {
-        if bookings.len() > BOOKINGS_PER_REQUEST_MAX {
-            return Err(bad_request("has too many bookings"));
-        }
-        let count = u32::try_from(bookings.len()).unwrap_or(u32::MAX);
-        let _places = self.merge_permits.try_acquire_many(count).map_err(|_| Code::Overloaded)?;
+        let _places = self.admit(bookings.len(), BOOKINGS_PER_REQUEST_MAX)?;
         let own =
             bookings.into_iter().filter(|(tenant, it)| *tenant == self.tenant_of(rider_of(it)));
         let adopted = join_all(own.map(|(_, booking)| self.adopt(booking))).await;

@@ -10,10 +10,14 @@
 //! * `replication`: sends people to other regions, and fetches their documents. `merging`: the
 //!   other side.
 //! * `transfers`: sends bookings without a driver after their city, or cancels them if stale.
+//!   `dormant_rides`: copies rides for later, and adopts those of a lost region.
+//! * `bills`: finishes the bills whose trip began, or whose wallet is, in another region.
 //! * `drill`: the hourly proof that another region could go on. `phones`, `server`: what drivers'
 //!   phones send for it. `rehearsal`: the response to the drill of another region.
 //! * `neighbours`: requests to the nodes of other regions. `sealed`: their content.
 
+mod bills;
+mod dormant_rides;
 mod drill;
 mod fencing;
 mod merging;

@@ -1,5 +1,5 @@
-//! Takes the rides for later out of the backup of a lost region. No phone has a copy of them, so
-//! nobody else would know of them until that region returns.
+//! Takes the rides for later out of the backup of a lost region. That is the last resort if the
+//! serving region lacks its own copies, because the link was down or the other region was older.
 //!
 //! The bookings are sent as the lost region would [transfer] them, and keep their ids. So neither a
 //! repeat nor the return of that region makes a second booking.

@@ -78,6 +78,15 @@ pub(super) enum ReplicationError {
     Codec(#[from] CodecError),
 }
 
+/// What a region is now.
+#[derive(Debug, Clone, Copy)]
+struct Peer {
+    region: RegionId,
+    /// The id of its cluster.
+    cluster: u64,
+    takes_rides: bool,
+}
+
 /// How far a region has one partition, as its leader knows it.
 #[derive(Debug, Clone, Copy, Default)]
 struct Progress {
@@ -218,17 +227,31 @@ impl RegionService {
         result
     }
 
+    /// Finds out with empty requests what a region is now.
+    async fn greet(&self, region: RegionId) -> Result<Peer, ReplicationError> {
+        if self.require_level_4().is_ok() {
+            match self.exchange(region, Copies::RidesForLater(Vec::new())).await {
+                // A region below feature level 4 refuses that.
+                Err(ReplicationError::NoResponse(RegionCallError::BadRequest(_))) => {}
+                response => {
+                    return Ok(Peer { region, cluster: response?.cluster, takes_rides: true });
+                }
+            }
+        }
+        let cluster = self.exchange(region, Copies::People(Vec::new())).await?.cluster;
+        Ok(Peer { region, cluster, takes_rides: false })
+    }
+
     async fn send_people(&self, to: RegionId) {
         let mut known = BTreeMap::<GroupId, Progress>::new();
         let mut last = None;
         loop {
-            // An empty request finds out which cluster the region is now.
-            let greeted = self.exchange(to, Copies::People(Vec::new())).await;
-            let cluster = greeted.as_ref().ok().map(|response| response.cluster);
+            let greeted = self.greet(to).await;
+            let peer = greeted.as_ref().ok().copied();
             let led = self.led_partitions().into_iter().map(|it| (it, known.remove(&it)));
             let sending =
                 stream::iter(led.collect::<Vec<_>>()).map(|(group, mut progress)| async move {
-                    let sent = self.send_partition(to, cluster, group, &mut progress).await;
+                    let sent = self.send_partition(to, peer, group, &mut progress).await;
                     (group, progress, sent.err())
                 });
             let sent: Vec<_> = sending.buffered(PARTITION_CONCURRENCY).collect().await;
@@ -241,12 +264,12 @@ impl RegionService {
         }
     }
 
-    /// Sends what a region lacks of a partition, and measures what remains. `cluster` is `None` if
+    /// Sends what a region lacks of a partition, and measures what remains. `peer` is `None` if
     /// the region does not respond.
     async fn send_partition(
         &self,
         to: RegionId,
-        cluster: Option<u64>,
+        peer: Option<Peer>,
         group: GroupId,
         progress: &mut Option<Progress>,
     ) -> Result<(), ReplicationError> {
@@ -256,8 +279,8 @@ impl RegionService {
         let stored = stored.transpose()?.and_then(|all| all.get(&to).copied()).unwrap_or_default();
         let progress =
             progress.get_or_insert(Progress { cursor: stored, stored, ..Progress::default() });
-        let sent = match cluster {
-            Some(cluster) => self.send_feed(to, cluster, &live, progress).await,
+        let sent = match peer {
+            Some(peer) => self.send_feed(peer, &live, progress).await,
             None => Ok(()),
         };
         let cursor = progress.cursor;
@@ -288,21 +311,22 @@ impl RegionService {
     /// Sends new changes, and then one request of the daily resend, which so delays none of them.
     async fn send_feed(
         &self,
-        to: RegionId,
-        cluster: u64,
+        peer: Peer,
         live: &LiveRecords,
         progress: &mut Progress,
     ) -> Result<(), ReplicationError> {
         let now = self.clock.wall();
-        let filter = frozen_hash(&codec::encode(&self.store.table().regions_withheld_from(to)));
-        progress.cursor = cursor_for(progress.cursor, cluster, filter, now)?;
+        // A region that begins to take rides gets the feed again, and so all rides.
+        let withheld = self.store.table().regions_withheld_from(peer.region);
+        let filter = frozen_hash(&codec::encode(&withheld)) ^ u64::from(peer.takes_rides);
+        progress.cursor = cursor_for(progress.cursor, peer.cluster, filter, now)?;
         for _ in 0..REQUESTS_PER_TURN_MAX {
-            let sent = self.send_page(to, cluster, live, progress.cursor.position).await?;
+            let sent = self.send_page(peer, live, progress.cursor.position).await?;
             let Some(position) = sent else { break };
             progress.cursor.position = position;
         }
         if now.0.abs_diff(progress.cursor.all_at.0) > RESEND_INTERVAL_MS {
-            match self.send_page(to, cluster, live, progress.resend_position).await? {
+            match self.send_page(peer, live, progress.resend_position).await? {
                 Some(position) => progress.resend_position = position,
                 None => (progress.resend_position, progress.cursor.all_at) = (0, now),
             }
@@ -313,12 +337,12 @@ impl RegionService {
     /// Sends the next people after a position. Returns that of the last one, or `None` at the end.
     async fn send_page(
         &self,
-        to: RegionId,
-        cluster: u64,
+        peer: Peer,
         live: &LiveRecords,
         after: u64,
     ) -> Result<Option<u64>, ReplicationError> {
-        let mut people = Vec::new();
+        let Peer { region: to, cluster, takes_rides } = peer;
+        let (mut people, mut rides) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         let mut last = None;
         for (position, person) in changed_people(live, after).take(PEOPLE_PER_REQUEST_MAX) {
@@ -326,14 +350,22 @@ impl RegionService {
             let sent = copy.and_then(|copy| self.export_person(copy, to));
             bytes += codec::encode(&sent).len();
             people.extend(sent);
+            if takes_rides && let Some(own) = self.export_rides(live, person, to)? {
+                bytes += codec::encode(&own).len();
+                rides.push(own);
+            }
             last = Some(position);
             if bytes >= REQUEST_BYTES {
                 break;
             }
         }
-        if !people.is_empty() && self.exchange(to, Copies::People(people)).await?.cluster != cluster
-        {
-            return Err(ReplicationError::ClusterReplaced);
+        // The riders go first, because a region stores no rides of strangers.
+        let people = (!people.is_empty()).then_some(Copies::People(people));
+        let rides = (!rides.is_empty()).then_some(Copies::RidesForLater(rides));
+        for copies in people.into_iter().chain(rides) {
+            if self.exchange(to, copies).await?.cluster != cluster {
+                return Err(ReplicationError::ClusterReplaced);
+            }
         }
         Ok(last)
     }

@@ -6,11 +6,12 @@ use crate::seal_keys::SealKeys;
 use api::Regions;
 use ledger::replicated::Document;
 use proto::record::Booking;
+use proto::record::payments::Debit;
 use proto::record::phone_backup::BackupKey;
 use proto::record::pricing::fare::Currency;
-use proto::record::regions::PersonCopy;
+use proto::record::regions::{DormantRides, PersonCopy};
 use proto::record::rides::trip::Ended;
-use proto::{BookingId, Code, DriverId, RegionId, TripId, WallMs, codec};
+use proto::{BookingId, Code, DriverId, RegionId, RiderId, TripId, WallMs, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -22,6 +23,8 @@ pub(super) const PEOPLE_PER_REQUEST_MAX: usize = 128;
 /// Maximum number of bookings in a request. With its stops and notes, one has a few kilobytes at
 /// most.
 pub(super) const BOOKINGS_PER_REQUEST_MAX: usize = 32;
+/// Maximum number of questions about bills in a request.
+pub(super) const BILLS_PER_REQUEST_MAX: usize = 64;
 
 /// The name under which a region's view of moves and fences travels among the documents. No
 /// document of this name is ever copied.
@@ -131,6 +134,28 @@ pub(super) enum Copies {
     Bookings(Vec<(Option<String>, Booking)>),
     /// The sender wants the sums of the wallets.
     Wallets,
+    /// The rides for later of riders whom the receiver has, at most [`PEOPLE_PER_REQUEST_MAX`].
+    /// Needs feature level 4.
+    RidesForLater(Vec<(RiderId, DormantRides)>),
+    /// At most [`BILLS_PER_REQUEST_MAX`] questions. Needs feature level 4.
+    Bills(Vec<BillQuestion>),
+}
+
+/// What a region asks about a bill that it cannot finish alone. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum BillQuestion {
+    /// The sender has billed a trip that began at the receiver, which must now end it.
+    Claim(Ended),
+    /// A wallet at the receiver is to pay a bill.
+    Debit { rider: RiderId, trip: TripId, minor: u64, currency: Currency },
+}
+
+/// The answer to a [`BillQuestion`]. A repeated question gets the same. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum BillAnswer {
+    /// The region whose bill stands. `None` for that of the sender.
+    BilledIn(Option<RegionId>),
+    Debit(Debit),
 }
 
 impl Copies {
@@ -173,6 +198,9 @@ pub(super) struct CopiesResponse {
     pub(super) adopted: Vec<BookingId>,
     /// What riders have in their wallets, in minor units.
     pub(super) wallets: BTreeMap<Currency, i64>,
+    /// The answers to [`Copies::Bills`], in its order. One is `None` if its partition did not
+    /// respond. Needs feature level 4.
+    pub(super) bills: Option<Vec<Option<BillAnswer>>>,
 }
 
 impl CopiesResponse {
@@ -281,6 +309,7 @@ mod tests {
 
         let copy =
             PersonCopy { person: Person::Staff(9), home: None, erasure: None, parts: Vec::new() };
+        let rider = RiderId::from_raw(3);
         let copies = vec![
             Copies::People(vec![ExportedPerson { tenant: Some("blue".into()), copy }]),
             Copies::Documents([("policy".into(), VersionStamp { at, body: 8 })].into()),
@@ -289,6 +318,14 @@ mod tests {
                 samples::booking(proto::record::BookingState::Scheduled),
             )]),
             Copies::Wallets,
+            Copies::RidesForLater(vec![(
+                rider,
+                DormantRides { cluster: 77, position: 9, sent_at: at, bookings: Vec::new() },
+            )]),
+            Copies::Bills(vec![
+                BillQuestion::Claim(ended),
+                BillQuestion::Debit { rider, trip, minor: 642, currency: "EUR".parse().unwrap() },
+            ]),
         ];
         let request = |(name, copies)| (name, CopiesRequest { number, at, from, to, copies });
         check("node/copies_request.hex", each_variant(copies).into_iter().map(request).collect());
@@ -297,7 +334,10 @@ mod tests {
             vec![("policy".into(), Document { version: 4, at, stamp: at, by, why, body })];
         let (adopted, wallets) =
             (vec![BookingId::from_raw(6)], [("EUR".parse().unwrap(), 5_000)].into());
-        let response = CopiesResponse { number, cluster: 77, documents, adopted, wallets };
+        let response =
+            CopiesResponse { number, cluster: 77, documents, adopted, wallets, bills: None };
         check_one("node/copies_response.hex", response);
+        let answers = vec![BillAnswer::BilledIn(Some(from)), BillAnswer::Debit(Debit::Covered)];
+        check("node/bill_answer.hex", each_variant(answers));
     }
 }

@@ -127,6 +127,7 @@ impl RegionService {
                 continue;
             }
             scanned_at = now;
+            self.adopt_dormant_rides(&table).await;
             let Scan { backlogs, stale_searches } = self.scan(&table).await;
             let cancel = |booking| self.cancel_stale_search(booking);
             stream::iter(stale_searches)
