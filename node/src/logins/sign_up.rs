@@ -29,9 +29,10 @@ use http_server::extractors::{JsonBody, QueryParams};
 use http_server::problem::Problem;
 use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::command::{Command, RiderChanges};
 use proto::record::logins::{Digest, LoginsChange};
-use proto::record::notifications::ContactsChange;
+use proto::record::notifications::{Contact, ContactsChange};
 use proto::record::people::party::Party;
 use proto::record::{CityId, Phone, Profile};
 use proto::rpc::{Context, GetReach, Submit};
@@ -185,9 +186,12 @@ access!(redeem: signed);
 /// then exchanges that secret at `POST /v1/tokens`.
 ///
 /// Numbers get new holders, so a `name` alone opens nothing. The link opens a rider with a saved
-/// card if the first name and `card_last4` match, and a recent caller who has no login, card or
-/// wallet. `is_new` skips the first match. The rider's other devices are signed out. After a 409,
-/// the link stays valid for another try.
+/// card if the first name and `card_last4` match, and a recent caller who has no login, card,
+/// wallet or unpaid bill. Such a caller sees only their open bookings and later ones, and their
+/// mail address and emergency contacts are removed.
+///
+/// `is_new` skips the first match. The rider's other devices are signed out. After a 409, the link
+/// stays valid for another try.
 ///
 /// `FORBIDDEN` means that the person must call the office: the number has a ban, has had five wrong
 /// answers today, or has a debt or an active rider that the person has not identified as theirs. A
@@ -289,7 +293,12 @@ impl Redemption<'_> {
                     .riders
                     .iter()
                     .any(|(it, _)| it.id == rider && it.profile.locale.is_some());
+                app.cluster_info.require_level(Level::FOURTH)?;
+                // The phone is their only proof, so nothing that the caller has left opens to them.
+                let change = Box::new(ContactsChange::SetContact(Contact::default()));
+                self.submit(Command::ChangeContacts { party: Party::Rider(rider), change }).await?;
                 let changes = RiderChanges {
+                    hides_history: Some(true),
                     name: Some(name),
                     locale: self.language.clone().filter(|_| !has_language).map(Some),
                     ..RiderChanges::default()

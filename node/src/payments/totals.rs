@@ -49,7 +49,12 @@ impl DaysQuery {
 
 async fn totals(app: &App, call: &RequestContext, party: Party, wanted: &DaysQuery) -> Reply {
     eligibility::check_not_banned(app, call).await?;
-    let Days { dates, bounds } = wanted.days(app.clock.wall())?;
+    let Days { dates, mut bounds } = wanted.days(app.clock.wall())?;
+    if let Party::Rider(rider) = party
+        && let Some(start) = eligibility::history_start(app, call, rider).await?
+    {
+        bounds.iter_mut().for_each(|bound| *bound = start.at.max(*bound));
+    }
     let context = call.context().within_ms(TOTALS_TIMEOUT_MS);
     let served = app.router.send(GetTotals { party, days: bounds }, context).await;
     call.respond(StatusCode::OK, served, |reader, rows: Vec<_>| {

@@ -16,8 +16,21 @@ use proto::code::Refusal;
 use proto::record::Ban;
 use proto::record::command::{Command, Idempotency};
 use proto::record::people::party::is_banned;
+use proto::record::rides::rider::HistoryStart;
 use proto::rpc::{GetDriver, GetRider};
 use proto::{Code, DriverId, RiderId};
+
+/// Returns where the history of a rider begins, if the caller is that rider and may not see all.
+pub(crate) async fn history_start(
+    app: &App,
+    call: &RequestContext,
+    rider: RiderId,
+) -> Result<Option<Box<HistoryStart>>, Problem> {
+    if !call.reader().is_rider(rider) {
+        return Ok(None);
+    }
+    Ok(app.router.send(GetRider { rider }, call.context()).await.value()?.history_start)
+}
 
 access!(can_book: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
 /// Returns whether a rider may book now, and if not, why.

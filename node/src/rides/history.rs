@@ -19,6 +19,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_server::access;
 use http_server::extractors::{Id, QueryParams, RequestContext};
 use http_server::paging::PageQuery;
+use http_server::problem::Problem;
 use http_server::reader::DataKind;
 use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
@@ -78,6 +79,17 @@ pub(crate) async fn bookings(
     let recent = is_recent.then_some(true);
     let request = RiderBookings { rider, before, max, recent };
     let mut served = app.router.send(request, call.context()).await;
+    let mut has_more = served.result.as_ref().is_ok_and(|found| found.len() == usize::from(max));
+    if let Ok(found) = &mut served.result
+        && let Some(start) = eligibility::history_start(&app, &call, rider).await?
+        && let Some(hidden) = found.iter().position(|booking| !start.shows(booking.id))
+    {
+        // All that follows is hidden too, except for what was open then.
+        let older = start.open.iter().copied().filter(|open| *open < found[hidden].id);
+        let older = read_bookings(&app, &call, older.collect()).await?;
+        found.splice(hidden.., older);
+        has_more = false;
+    }
     let mut totals = BTreeMap::new();
     if let Ok(found) = &mut served.result
         && !is_recent
@@ -91,12 +103,20 @@ pub(crate) async fn bookings(
             .map(|it| api::Booking { total_minor, ..with_time_zone(&app, it) })
     };
     call.respond(StatusCode::OK, served, |_, found: Vec<Booking>| {
-        // A page that is not full is the last one.
-        let last = found.last().filter(|_| found.len() == usize::from(max));
-        let next_cursor = last.map(|booking| booking.id.to_string());
+        let next_cursor = found.last().filter(|_| has_more).map(|booking| booking.id.to_string());
         let own = found.into_iter().filter(|booking| transfer::left_to(booking).is_none());
         Ok(BookingsPage { next_cursor, bookings: own.map(view).collect::<Result<_, _>>()? })
     })
+}
+
+async fn read_bookings(
+    app: &App,
+    call: &RequestContext,
+    ids: Vec<BookingId>,
+) -> Result<Vec<Booking>, Problem> {
+    let read = |booking| app.router.send(GetBooking { booking }, call.context());
+    let reads = stream::iter(ids).map(read).buffered(CONCURRENT_READS_MAX);
+    Ok(reads.map(|served| served.value()).try_collect().await?)
 }
 
 /// Lists a rider's bookings for later. The rider's record names all that have not ended. In the
@@ -104,10 +124,7 @@ pub(crate) async fn bookings(
 async fn scheduled(app: &App, call: &RequestContext, rider: RiderId) -> Reply {
     call.reader().require_owner(DataKind::Dispatch, Party::Rider(rider))?;
     let record = app.router.send(GetRider { rider }, call.context()).await.value()?;
-    let reads = stream::iter(Vec::from_iter(record.bookings()))
-        .map(|booking| app.router.send(GetBooking { booking }, call.context()))
-        .buffered(CONCURRENT_READS_MAX);
-    let mut found: Vec<Booking> = reads.map(|served| served.value()).try_collect().await?;
+    let mut found = read_bookings(app, call, record.bookings().collect()).await?;
     found.retain(|booking| booking.state == BookingState::Scheduled);
     found.sort_by_key(|booking| Reverse(booking.id));
     let page = call.reader().view(|reader| {

@@ -230,6 +230,7 @@ async fn recent_places(
     let ends = found
         .result?
         .into_iter()
+        .filter(|booking| record.history_start.as_ref().is_none_or(|it| it.shows(booking.id)))
         .flat_map(|booking| booking.destination.into_iter().chain([booking.pickup]));
     Ok(distinct_places_near(here, ends).into_iter().map(views::place).collect())
 }

@@ -146,6 +146,30 @@ async fn a_caller_gets_their_record_unless_they_are_banned_or_staff_entered_the_
 }
 
 #[tokio::test]
+async fn a_caller_who_signs_up_sees_the_car_on_its_way_and_no_earlier_ride() {
+    let firm = Firm::open(SMS).await;
+    let (office, dee) = (firm.operator(), firm.driver("Dee", 0).await);
+    let regular = firm.regular("(410) 555-0123", &dee).await;
+    let path = |rest: &str| format!("/v1/riders/{regular}/{rest}");
+    office.put(&path("contact"), &json!({ "mail": "ada@example.com" })).await.ok();
+    let open = office.book_with(&regular, &ride(0, 2_000, json!({}))).await;
+    firm.clock.pass(1);
+    assert_eq!(firm.sign_up(ADA).await.text("person"), regular);
+
+    let phone = firm.device(&regular, 1).await;
+    for query in ["", "?limit=1", "?recent=true"] {
+        let page = phone.read(&path(&format!("bookings{query}"))).await;
+        assert_eq!(testkit::column(&page["bookings"], "booking_id"), json!([open]), "{query}");
+    }
+    let rest = phone.read(&path(&format!("bookings?limit=1&cursor={open}"))).await;
+    assert_eq!((&rest["bookings"], &rest["next_cursor"]), (&json!([]), &json!(null)));
+    assert!(!phone.get(&path("totals")).await.expect(200).text.contains("total_minor"));
+    assert!(!phone.get(&path("contact")).await.expect(200).text.contains("example.com"));
+    assert_eq!(office.read(&path("bookings")).await["bookings"].as_array().unwrap().len(), 2);
+    firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn a_new_phone_gets_the_ride_and_the_old_phone_can_neither_read_nor_change_it() {
     let firm = Firm::open(SMS).await;
     let first_code = firm.sign_up_code(ADA).await;
