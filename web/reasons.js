@@ -93,9 +93,11 @@ const FAILURES = {
  * Returns the status of a payment, and what it waits for or why it failed.
  * @param {Pick<Payment, 'status'> & Partial<Payment>} payment
  */
-export function paymentText({ status, reason, objected, objection, charge_at_ms }) {
+export function paymentText({ status, reason, objected, objection, charge_at_ms, raise, raise_reason }) {
     const said = objection ? `: “${objection.replaceAll('\n', '”, “')}”` : '';
     if (charge_at_ms) return `Waits for the payer until ${time(charge_at_ms)}, and is then charged`;
+    if (raise && status === 'WAITING')
+        return `A raise (“${raise_reason}”) ${objected ? `that the payer has declined${said}` : 'waits for the payer'}`;
     if (status === 'WAITING')
         return `Waits for the office${objected ? `: the payer has objected${said}` : ''}`;
     const why = reason ? `: ${FAILURES[reason] ?? words(reason)}` : '';

@@ -5,16 +5,8 @@
 
 import { h } from './dom.js';
 import { dateAndTime, duration, lengthOfRide, money } from './format.js';
+import { PAID } from './paid.js';
 import { locale, t } from './texts.js';
-
-/** How a ride was paid, by its method. @type {Record<string, string>} */
-export const PAID = {
-    CARD: t('Paid by card'),
-    CASH: t('Paid in cash'),
-    WALLET: t('Paid from the wallet'),
-    ACCOUNT: t('Charged to the account'),
-    TERMINAL: t('Paid by terminal'),
-};
 
 /**
  * Returns the top of a printed page: what it is, and the firm.
@@ -81,19 +73,56 @@ export function fareRows({ fare, cancellation_fee_minor, tax_bp = 0, currency })
 export const billedMinor = ({ fare, cancellation_fee_minor }) =>
     fare?.total_minor ?? cancellation_fee_minor ?? 0;
 
+/** Returns true if the customer pays less than was billed. @param {Receipt} receipt */
+const isCorrected = ({ fare, settled_minor, refunded_minor, payment_status, tax_minor }) =>
+    typeof settled_minor === 'number' ||
+    !!refunded_minor ||
+    payment_status === 'WRITTEN_OFF' ||
+    (!!fare && tax_minor !== undefined && tax_minor !== fare.tax_minor);
+
+/** Returns the row for the tax that a bill includes, unless a later row has it. @param {Receipt} receipt */
+export function includedTaxRow(receipt) {
+    const { fare, tax_minor, tax_bp = 0, currency } = receipt;
+    const minor = fare ? fare.tax_included && fare.tax_minor : tax_minor;
+    const name = t('{name}, included', { name: taxName(tax_bp) });
+    return minor && !isCorrected(receipt) ? amountRow(name, minor, currency, 'aside') : null;
+}
+
 /**
- * Returns the rows for what has changed since the bill: a settlement, refunds and a tip.
+ * Returns the rows for what has changed since the bill: a settlement, refunds, raises and a tip.
  * @param {Receipt} receipt
  */
 export function laterRows(receipt) {
-    const { total_minor, settled_minor, refunded_minor, late_tip, currency } = receipt;
+    const {
+        total_minor,
+        settled_minor,
+        refunded_minor,
+        tax_minor = 0,
+        tax_bp = 0,
+        late_tip,
+        currency,
+    } = receipt;
     const isReduced = typeof settled_minor === 'number';
     const tip = late_tip?.status === 'PAID' ? t('Tip after the ride') : t('Tip after the ride, not paid');
+    const taxRow = (/** @type {number} */ minor) =>
+        tax_bp > 0 && amountRow(t('{name}, included', { name: taxName(tax_bp) }), minor, currency, 'aside');
+    const raises = (receipt.raises ?? []).flatMap(
+        ({ status, reason, amount_minor, refunded_minor, tax_minor }) => {
+            const name = status === 'PAID' ? t('Added later') : t('Added later, not paid');
+            return [
+                amountRow(reason ? `${name}: ${reason}` : name, amount_minor, currency),
+                !!refunded_minor && amountRow(t('Refunded'), -refunded_minor, currency),
+                tax_minor > 0 && taxRow(tax_minor),
+            ];
+        },
+    );
     return [
         isReduced && amountRow(t('Reduced by the office'), total_minor - billedMinor(receipt), currency),
         isReduced && amountRow(t('After the reduction'), total_minor, currency, 'total'),
         !!refunded_minor && amountRow(t('Refunded'), -refunded_minor, currency),
         !!refunded_minor && amountRow(t('After the refund'), total_minor - refunded_minor, currency, 'total'),
+        isCorrected(receipt) && taxRow(tax_minor),
+        ...raises,
         late_tip && late_tip.status !== 'WRITTEN_OFF' && amountRow(tip, late_tip.amount_minor, currency),
     ];
 }
@@ -106,7 +135,7 @@ const taxName = (bp) => t('Tax {rate} %', { rate: (bp / 100).toLocaleString(loca
  * @param {Receipt} receipt
  */
 export function receiptView(receipt) {
-    const { fare, currency, trip_summary: summary, country = null } = receipt;
+    const { currency, trip_summary: summary, country = null } = receipt;
     const when = dateAndTime(receipt.started_at_ms ?? receipt.ended_at_ms, receipt.time_zone, country);
     const isPaid = receipt.payment_status === 'PAID';
     const paid = isPaid ? (PAID[receipt.payment_method ?? ''] ?? t('Paid')) : t('Not paid yet');
@@ -137,14 +166,7 @@ export function receiptView(receipt) {
                 'tbody',
                 ...fareRows(receipt),
                 amountRow(t('Total'), billedMinor(receipt), currency, 'total'),
-                fare?.tax_included && fare.tax_minor
-                    ? amountRow(
-                          t('{name}, included', { name: taxName(receipt.tax_bp ?? 0) }),
-                          fare.tax_minor,
-                          currency,
-                          'aside',
-                      )
-                    : null,
+                includedTaxRow(receipt),
                 ...laterRows(receipt),
             ),
         ),

@@ -1,7 +1,7 @@
 // The chosen job: its details, and what a dispatcher can do with it. Each change has a key.
 
 /** @import { Booking, Itinerary, LiveJob, RouteLine, Trip } from '../dev/types' */
-/** @import { Change } from '../pages/booking-actions.js' */
+/** @import { Change } from '../pages/bill-actions.js' */
 /** @import { Jobs } from './jobs.js' */
 
 import { get, sleep } from '../api.js';

@@ -80,13 +80,13 @@ export class Driver {
     end = (body) => this.step('end', body);
 
     /** Accepts the next offer, drives it to its end, and collects any cash. `body` is that of `end`. */
-    async serve(body) {
+    async serve(body, cash = { paid: true }) {
         const { pickup, destination } = await this.accept();
         await this.#jumpTo(pickup);
         await this.arrive();
         await this.start();
         await this.#jumpTo(destination);
         const { payment_method } = await this.end(body);
-        return payment_method === 'CASH' ? this.step('cash', { paid: true }) : this.trip;
+        return payment_method === 'CASH' ? this.step('cash', cash) : this.trip;
     }
 }

@@ -57,7 +57,8 @@ Object.assign(globalThis, {
 const { Refusal } = await import('../api.js');
 const { minorOf, time, typed } = await import('../format.js');
 const { loadNames, nameOf, zoneOf } = await import('../names.js');
-const { actions, cashOf, refundOf } = await import('../pages/booking-actions.js');
+const { refundOf } = await import('../pages/bill-actions.js');
+const { actions, cashOf } = await import('../pages/booking-actions.js');
 const { balanceText, banText, getsOffers, isVerified } = await import('../pages/people.js');
 const { paymentText, reasonText } = await import('../reasons.js');
 const { change } = await import('../ui.js');
@@ -234,21 +235,31 @@ test('an ended ride can be refunded, settled, written off, or reported as paid i
         const known = { booking, trip: { status: 'COMPLETED', ...trip }, payment };
         return actions(known, () => {}).flatMap(({ children }) => children);
     };
-    assert.deepEqual(buttons({}, PAYMENT), ['Refund']);
-    assert.deepEqual(buttons({}, { ...PAYMENT, refunded_minor: 1_234 }), []);
-    assert.deepEqual(buttons({}, { ...PAYMENT, card: null }), ['Refund']);
+    assert.deepEqual(buttons({}, PAYMENT), ['Refund', 'Raise the bill']);
+    assert.deepEqual(buttons({}, { ...PAYMENT, refunded_minor: 1_234 }), ['Raise the bill']);
+    assert.deepEqual(buttons({}, { ...PAYMENT, card: null }), ['Refund', 'Raise the bill']);
     assert.deepEqual(buttons({}, { ...PAYMENT, status: 'FAILED' }), [
         'Settle',
         'Paid in cash',
         'Write off',
         'Record objection',
     ]);
-    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WAITING' }), ['Settle', 'Record objection']);
-    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WAITING', objected: true }), ['Settle']);
+    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WAITING' }), [
+        'Settle',
+        'Paid in cash',
+        'Record objection',
+    ]);
+    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WAITING', objected: true }), [
+        'Settle',
+        'Paid in cash',
+    ]);
     assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WRITTEN_OFF' }), []);
     const cash = { trip_id: 'trp_1', driver: { name: 'Dee' }, payment_method: 'CASH', currency: 'EUR' };
     assert.deepEqual(buttons({ ...cash, payment_status: 'PENDING' }), ['Report the cash']);
-    assert.deepEqual(buttons({ ...cash, payment_status: 'PAID' }, { ...PAYMENT, card: null }), ['Refund']);
+    assert.deepEqual(buttons({ ...cash, payment_status: 'PAID' }, { ...PAYMENT, card: null }), [
+        'Refund',
+        'Raise the bill',
+    ]);
     for (const paid of ['yes', 'no']) await cashOf(cash, 'Ada').run({ paid });
     assert.deepEqual(
         requests.map(({ path, body }) => [path, body.paid]),

@@ -22,7 +22,7 @@ function load(url) {
     if (sources.has(url.href)) return;
     const source = readFileSync(url, 'utf8').replace(/\/\*\*.*?\*\/|(^|\s)\/\/ [^\n]*/gs, '');
     sources.set(url.href, source);
-    for (const [, path] of source.matchAll(/from '(\..+?)'/g)) load(new URL(path, url));
+    for (const [, path] of source.matchAll(/(?:from |import\()'(\..+?)'/g)) load(new URL(path, url));
 }
 for (const page of ['ride', 'drive', 'track', 'pay']) load(new URL(`${page}/app.js`, ROOT));
 

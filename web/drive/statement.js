@@ -20,6 +20,9 @@ const KINDS = {
     WITHHOLD: t('Earnings withheld'),
     REDUCTION: t('Reduced by the office'),
     TIP: t('Tip after the ride'),
+    RAISE: t('Added later'),
+    CASH_KEPT: t('Cash that you have'),
+    REVERSAL: t('Billed twice'),
 };
 
 /** @param {Statement['balances'][number]} balance */

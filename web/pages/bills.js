@@ -10,7 +10,8 @@ import { loadNames, nameOf } from '../names.js';
 import { paymentText, reviewText } from '../reasons.js';
 import { asCurl, empty, head, link, table } from '../ui.js';
 import { url } from '../url.js';
-import { billChanges, buttonsFor } from './booking-actions.js';
+import { billChanges } from './bill-actions.js';
+import { buttonsFor } from './booking-actions.js';
 import { readPages } from './report-parts.js';
 
 const PATH = url('/v1/payments', { limit: 200 });
@@ -19,8 +20,8 @@ const READ_MAX = 5_000;
 const SHOWN_MAX = 100;
 
 /** Objections come first, then other bills without a deadline. Debts come last. @param {Payment} bill */
-const rank = ({ status, objected, charge_at_ms }) =>
-    objected ? 0 : status === 'FAILED' ? 3 : charge_at_ms ? 2 : 1;
+const rank = ({ status, objected, charge_at_ms, raise }) =>
+    objected ? 0 : status === 'FAILED' ? 3 : charge_at_ms || raise ? 2 : 1;
 
 /** @param {Visit} visit */
 export async function open({ main, signal }) {

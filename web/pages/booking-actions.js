@@ -2,24 +2,20 @@
 
 /** @import { Child } from '../dom.js' */
 /** @import { Booking, ListedDriver, Nearby, Payment, Receipt, Trip } from '../dev/types' */
-/** What {@link change} asks. @typedef {Parameters<typeof change>[0]} Question */
+/** @import { Change, Question } from './bill-actions.js' */
 
-import { claims, get, Refusal, request } from '../api.js';
+import { get, Refusal, request } from '../api.js';
 import { restOfSeries } from '../desk/diary.js';
 import { h } from '../dom.js';
-import { distance, minorOf, money, sentence, short, typed, words } from '../format.js';
+import { distance, money, sentence, short, typed, words } from '../format.js';
 import { loadNames, nameOf } from '../names.js';
-import { reviewText } from '../reasons.js';
 import { change, copied, REASON, say } from '../ui.js';
 import { url } from '../url.js';
+import { amountOf, billChanges, button, paidChanges } from './bill-actions.js';
 
 /**
- * Something that staff can do now. `key` is its letter at the desk. `question` returns what to ask before,
- * or `null` if it has done all by itself.
- * @typedef {{ label: string, key: string, look?: string,
- *     question: () => Question | Promise<Question | null> }} Change
+ * @typedef {{ booking: Booking, trip: Trip | null, payment: Payment | null, receipt?: Receipt | null }} Known
  */
-/** @typedef {{ booking: Booking, trip: Trip | null, payment: Payment | null }} Known */
 
 /** Drivers within this distance are proposed with their distance, in metres. */
 const NEAR_M = 10_000;
@@ -50,9 +46,6 @@ export function buttonsFor(possible, again) {
     });
 }
 
-/** @type {(label: string, key: string, question: Change['question'], look?: string) => Change} */
-const button = (label, key, question, look = '') => ({ label, key, question, look });
-
 /** True while a question is being prepared, so that a second click or key opens no second dialog. */
 let isPreparing = false;
 
@@ -76,7 +69,7 @@ export async function ask({ question }) {
  * @param {string} name of the person who rides
  * @returns {Change[]}
  */
-export function changes({ booking, trip, payment }, name) {
+export function changes({ booking, trip, payment, receipt }, name) {
     const path = url('/v1/bookings/{id}', { id: booking.booking_id });
     const cancel = (/** @type {string} */ effect) =>
         button('Cancel booking', 'C', () => cancelOf(booking, name, effect));
@@ -118,98 +111,9 @@ export function changes({ booking, trip, payment }, name) {
     if (trip?.payment_method === 'CASH' && trip.payment_status === 'PENDING') {
         return [button('Report the cash', 'P', () => cashOf(trip, name))];
     }
-    if (
-        payment?.status === 'PAID' &&
-        payment.refunded_minor < payment.total_minor &&
-        claims().role !== 'dispatcher'
-    ) {
-        return [button('Refund', 'U', () => refundOf(payment, name, trip))];
-    }
+    if (payment?.status === 'PAID') return paidChanges(payment, name, trip, receipt);
     return payment ? billChanges(payment, name) : [];
 }
-
-/**
- * Returns what staff can do with an unpaid bill.
- * @param {Payment} payment
- * @param {string} name of the rider
- * @returns {Change[]}
- */
-export function billChanges(payment, name) {
-    const settle = button('Settle', 'S', () => settlementOf(payment, name));
-    const cash = button('Paid in cash', 'P', () => recordCash(payment, name));
-    const giveUp = button('Write off', 'W', () => writeOff(payment, name));
-    const mayObject = ['WAITING', 'FAILED'].includes(payment.status) && !payment.objected;
-    const object = mayObject ? [button('Record objection', 'O', () => objectionOf(payment, name))] : [];
-    /** @type {Record<string, Change[]>} */
-    const byStatus = {
-        WAITING: [settle, ...object],
-        FAILED: [settle, cash, giveUp, ...object],
-        PROCESSING: [cash, giveUp],
-    };
-    return claims().role === 'dispatcher' ? object : (byStatus[payment.status] ?? []);
-}
-
-/** @param {Payment} payment @param {string} name of the rider @returns {Question} */
-function objectionOf({ payment_id, status, total_minor, currency }, name) {
-    return {
-        title: `Does ${name} object to ${money(total_minor, currency)}?`,
-        text:
-            status === 'FAILED'
-                ? 'The bill then leads the list of unpaid ones. It remains a debt until they pay it, or the office settles it.'
-                : 'Nothing is then charged until they pay the bill, or the office settles it.',
-        button: 'Record the objection',
-        fields: [{ ...REASON, max: 280 }],
-        run: ({ reason }) =>
-            request('POST', url('/v1/payments/{id}/objection', { id: payment_id }), { body: { reason } }),
-    };
-}
-
-/**
- * Returns the question what a payer is to pay, with the facts that the user may read.
- * @param {Payment} payment
- * @param {string} name
- * @returns {Promise<Question>}
- */
-async function settlementOf(payment, name) {
-    const { payment_id, trip_id, status, total_minor, currency } = payment;
-    /** @type {Receipt | null} */
-    const receipt = await get(url('/v1/trips/{id}/receipt', { id: trip_id })).catch(() => null);
-    const summary = receipt?.trip_summary;
-    const facts = [
-        reviewText(payment.review_reason),
-        summary && `Quote: ${quotedText(summary, currency)}.`,
-        summary && `Measured price: ${measuredText(summary, currency)}.`,
-    ];
-    const effect = status === 'WAITING' ? 'It is charged at once' : 'The rider then owes it';
-    const hint = `0 to ${money(total_minor, currency)}. ${effect}, and the driver's held share falls in proportion.`;
-    return {
-        title: `Settle the bill of ${name}?`,
-        text: facts.filter(Boolean).join(' '),
-        button: 'Settle the bill',
-        fields: [{ name: 'amount', label: `Amount in ${currency}`, hint }, REASON],
-        run: async ({ amount, reason }, key) => {
-            const body = { amount_minor: amountOf(amount, currency), reason };
-            if (body.amount_minor === null || body.amount_minor > total_minor)
-                throw new Refusal({ detail: `Enter an amount from 0 to ${typed(total_minor, currency)}.` });
-            await request('POST', url('/v1/payments/{id}/settlement', { id: payment_id }), { body, key });
-        },
-    };
-}
-
-/**
- * Describes the quote that a bill was compared with.
- * @param {NonNullable<Trip['trip_summary']>} summary
- * @param {string} currency
- */
-export const quotedText = ({ quoted_minor, quoted_m }, currency) =>
-    typeof quoted_minor === 'number'
-        ? money(quoted_minor, currency) + (quoted_m ? ` for ${distance(quoted_m)}` : '')
-        : 'none';
-
-/** @param {NonNullable<Trip['trip_summary']>} summary @param {string} currency */
-export const measuredText = ({ measured_minor = 0, distance_km, assumed_m }, currency) =>
-    `${money(measured_minor, currency)} for ${distance(distance_km * 1_000)}` +
-    (assumed_m ? `, of which ${distance(assumed_m)} are assumed` : '');
 
 /** @param {{ booking_id: string }} booking @param {string | undefined} reason @param {string} key */
 const sendCancel = ({ booking_id }, reason, key) =>
@@ -311,117 +215,6 @@ export function cashOf({ trip_id, driver, fare, currency }, name) {
         run: ({ paid }) =>
             request('POST', url('/v1/trips/{id}/cash', { id: trip_id }), { body: { paid: paid === 'yes' } }),
     };
-}
-
-/** @param {Payment} payment @param {string} name of the rider @returns {Question} */
-function recordCash({ payment_id, total_minor, currency }, name) {
-    return {
-        title: `Has ${name} paid at the office?`,
-        text: `Record this when the office has ${money(total_minor, currency)}. The driver then gets their share, and no card is charged.`,
-        button: 'Record the payment',
-        run: () => request('POST', url('/v1/payments/{id}/cash', { id: payment_id }), { body: {} }),
-    };
-}
-
-/** @param {Payment} payment @param {string} name of the rider @returns {Question} */
-function writeOff({ payment_id, total_minor, currency }, name) {
-    return {
-        title: 'Write this payment off?',
-        text: `${name} no longer owes ${money(total_minor, currency)}. The card will not be charged.`,
-        button: 'Write off',
-        danger: true,
-        run: () => request('POST', url('/v1/payments/{id}/write-off', { id: payment_id }), { body: {} }),
-    };
-}
-
-/**
- * Returns the question before a refund, of all that is left or of a part. The driver can be debited with it.
- * @param {Payment} payment
- * @param {string} name of the rider
- * @param {Trip | null} [trip]
- * @returns {Question}
- */
-export function refundOf(
-    { payment_id, booking_id, rider_id, total_minor, refunded_minor, currency, card },
-    name,
-    trip,
-) {
-    const left = total_minor - refunded_minor;
-    /** @type {Record<string, string>} */
-    const ways = { ACCOUNT: "The account's bill falls by", WALLET: 'The wallet gets back' };
-    const withoutCard = ways[trip?.payment_method ?? ''] ?? 'You hand back';
-    const debitField = { name: 'debit', label: 'Charge to the driver', optional: true };
-    // Support may refund, but not change a balance.
-    const mayDebit = trip && claims().role !== 'support';
-    /** What the refund has led to, while the debit is still to be made. It must not be made twice. */
-    let said = '';
-    /** @type {(amount: string, reason: string | undefined, key: string) => Promise<string>} */
-    const refund = async (amount, reason, key) => {
-        const amount_minor = minorOf(amount, currency);
-        if (amount_minor === null)
-            throw new Refusal({ detail: `Enter an amount such as ${typed(left, currency)}.` });
-        const body = { amount_minor, reason };
-        const { status } = await request('POST', url('/v1/payments/{id}/refunds', { id: payment_id }), {
-            body,
-            key,
-        });
-        const what = `The refund of ${money(amount_minor, currency)}`;
-        if (status === 'REFUSED')
-            throw new Refusal({ detail: `${what} was refused by the payment service.` });
-        const result = `${what} is ${status !== 'REFUNDED' ? 'under way' : card ? 'done' : 'recorded'}.`;
-        if (!reason) return result;
-        const note = { body: { text: `${what}: ${reason}`, booking_id }, key: `${key}-note` };
-        return request('POST', url('/v1/riders/{id}/notes', { id: rider_id }), note).then(
-            () => result,
-            () => `${result} Its reason could not be saved as a note.`,
-        );
-    };
-    return {
-        title: `Refund ${name}?`,
-        text: `${card ? 'The card gets back' : withoutCard} this amount, at most ${money(left, currency)}.`,
-        button: 'Refund',
-        danger: true,
-        fields: [
-            { name: 'amount', label: `Amount in ${currency}`, value: typed(left, currency) },
-            ...(mayDebit
-                ? [{ ...debitField, hint: 'Without an amount, the driver keeps the earnings.' }]
-                : []),
-            { ...REASON, hint: 'It becomes a note about the rider. With a charge, the driver sees it.' },
-        ],
-        run: async ({ amount = '', debit, reason }, key) => {
-            const amount_minor = amountOf(debit, currency);
-            const result = said || (await refund(amount, reason, key));
-            if (!trip || !amount_minor) return result;
-            said = result;
-            const body = {
-                kind: 'DEBIT',
-                amount_minor,
-                currency,
-                // The driver's statement outlasts the rider's erasure, so it must not have the reason.
-                reason: `Refund of ${trip.trip_id}`,
-            };
-            const options = { body, key: `${key}-debit` };
-            await request('POST', url('/v1/drivers/{id}/adjustments', { id: trip.driver_id }), options).catch(
-                (error) => {
-                    const detail = `${said} The charge to the driver has failed: ${error.message}`;
-                    throw new Refusal({ ...error.problem, detail });
-                },
-            );
-            return `${said} ${trip.driver.name} is charged ${money(amount_minor, currency)}.`;
-        },
-    };
-}
-
-/**
- * Returns an amount that was typed, in minor units; `null` for an empty field. Throws if it is no amount.
- * @param {string | undefined} text
- * @param {string} currency
- */
-export function amountOf(text, currency) {
-    const minor = text ? minorOf(text, currency) : null;
-    if (text && minor === null)
-        throw new Refusal({ detail: `Enter an amount such as ${typed(1_250, currency)}.` });
-    return minor;
 }
 
 /**

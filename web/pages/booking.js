@@ -27,12 +27,13 @@ import {
     winner,
 } from '../reasons.js';
 import { isSeen, seen, whileSeen } from '../sight.js';
-import { amountRow, billedMinor, fareRows, laterRows } from '../receipt.js';
+import { amountRow, billedMinor, fareRows, includedTaxRow, laterRows } from '../receipt.js';
 import { smallMap } from '../small-map.js';
 import { chart, foundAt, rideBars, searchBars } from '../timeline.js';
 import { asCurl, call, card, copy, facts, head, link, nodeLink, outdated, state, table } from '../ui.js';
 import { url } from '../url.js';
-import { actions, measuredText, quotedText } from './booking-actions.js';
+import { measuredText, quotedText } from './bill-actions.js';
+import { actions } from './booking-actions.js';
 
 /** Changes that come together lead to one update. */
 const TOGETHER_MS = 120;
@@ -477,7 +478,7 @@ function candidates(search, booking) {
 
 /** @param {Receipt} receipt @param {Payment | null} payment */
 function bill(receipt, payment) {
-    const { fare, currency, payment_status, trip_summary } = receipt;
+    const { currency, payment_status, trip_summary } = receipt;
     const { driver_minor, platform_fee_minor } = receipt;
     return card(
         'Receipt',
@@ -490,9 +491,9 @@ function bill(receipt, payment) {
                     'tbody',
                     ...fareRows(receipt),
                     amountRow('Billed', billedMinor(receipt), currency, 'total'),
-                    fare?.tax_included ? amountRow('Tax, included', fare.tax_minor, currency) : null,
-                    platform_fee_minor ? amountRow('Platform fee', platform_fee_minor, currency) : null,
+                    includedTaxRow(receipt),
                     ...laterRows(receipt),
+                    platform_fee_minor ? amountRow('Platform fee', platform_fee_minor, currency) : null,
                     driver_minor ? amountRow('Driver gets', driver_minor, currency) : null,
                 ),
             ),

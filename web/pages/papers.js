@@ -32,6 +32,9 @@ const KINDS = {
     WITHHOLD: 'Earnings withheld',
     REDUCTION: 'Bill reduced',
     TIP: 'Tip after the ride',
+    RAISE: 'Bill raised',
+    CASH_KEPT: 'Cash received later',
+    REVERSAL: 'Billed in another region',
 };
 
 /** Returns the sums below a table. @param {Child[]} rows */
@@ -48,9 +51,10 @@ function statementSums(entries, currency) {
     /** @type {[string, number][]} */
     const changes = [
         ['Earned with rides', earned],
-        ['Cash kept by the driver', change('RIDE') - earned],
+        ['Cash kept by the driver', change('RIDE', 'CASH_KEPT') - earned],
         ['Tips after rides', change('TIP')],
-        ['Reduced bills', change('REDUCTION')],
+        ['Raised bills', change('RAISE')],
+        ['Reduced bills', change('REDUCTION', 'REVERSAL')],
         ['Credits and debits', change('CREDIT', 'DEBIT', 'WITHHOLD')],
         ['Paid out', change('PAYOUT')],
         ['Paid in', change('DEPOSIT')],
@@ -141,18 +145,21 @@ async function bill(rider_id, query, city, signal) {
         { name: 'Amount', kind: 'number', cell: (row) => money(row.total_minor, row.currency) },
     ];
     const total = (/** @type {{ rows: DaybookRow[], currency: string }} */ { rows, currency }) => {
-        const [rides, refunds] = [1, -1].map((sign) => rows.filter((row) => row.total_minor * sign > 0));
-        const of = (/** @type {DaybookRow[]} */ some = []) => sum(some, (row) => row.total_minor);
+        const raises = rows.filter((row) => row.outcome === 'RAISE');
+        const refunds = rows.filter((row) => row.total_minor < 0);
+        const rides = rows.filter((row) => row.total_minor > 0 && row.outcome !== 'RAISE');
+        const of = (/** @type {DaybookRow[]} */ some) => sum(some, (row) => row.total_minor);
         return sums(
-            amountRow(some(rides?.length ?? 0, 'ride'), of(rides), currency),
+            amountRow(some(rides.length, 'ride'), of(rides), currency),
+            raises.length ? amountRow('Added later', of(raises), currency) : null,
+            refunds.length ? amountRow('Refunds', of(refunds), currency) : null,
+            amountRow('To pay', of(rows), currency, 'total'),
             amountRow(
-                'Tax in these rides',
+                'Tax in that amount',
                 sum(rows, (row) => row.tax_minor),
                 currency,
                 'aside',
             ),
-            refunds?.length ? amountRow('Refunds', of(refunds), currency) : null,
-            amountRow('To pay', of(rows), currency, 'total'),
         );
     };
     const name = all.find((row) => row.rider)?.rider;

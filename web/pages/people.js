@@ -34,7 +34,7 @@ import {
 } from '../ui.js';
 import { url } from '../url.js';
 import { secondsUntil } from '../verification.js';
-import { amountOf } from './booking-actions.js';
+import { amountOf } from './bill-actions.js';
 import { notesCard } from './notes.js';
 import { readCities } from './report-parts.js';
 

@@ -40,6 +40,12 @@ export const OUTCOMES = {
     WRITE_OFF: 'Write-off',
     CORRECTION: 'Dispute or correction',
     TIP: 'Tip after the ride',
+    RAISE: 'Bill raised',
+    CASH_PAYMENT: 'Paid later in cash',
+    CREDIT: 'Credit to the driver',
+    DEBIT: 'Charge to the driver',
+    WITHHOLD: 'Earnings withheld',
+    REDUCTION: 'Earnings reduced',
 };
 
 /**
@@ -336,6 +342,8 @@ export function rowsCsv(rows, timeZone) {
         booked: (/** @type {DaybookRow} */ row) =>
             row.booked_at_ms ? new Date(row.booked_at_ms).toLocaleString('sv', { timeZone }) : '',
         ...plainColumns('taken_by', 'plate', 'driver_licence_number', 'vehicle_licence_number'),
+        ...plainColumns('paid_by'),
+        ...amountColumns('cash', 'office_cash'),
     };
     return csv(columns, [...rows].reverse());
 }

@@ -61,7 +61,7 @@ function figures(totals, hasAll) {
             [amount((it) => it.driver_minor), 'to drivers'],
             [amount((it) => it.platform_minor), 'commission'],
             [amount((it) => it.tax_minor), 'tax'],
-            [amount((it) => it.corrections_minor), 'refunds and losses'],
+            [amount((it) => it.corrections_minor), 'corrections'],
             [number(sum(rows, (it) => it.completed)), 'completed'],
         ];
         if (hasAll) all.push([number(cancelled), 'cancelled'], [number(expired), 'without a driver']);
@@ -70,17 +70,24 @@ function figures(totals, hasAll) {
 }
 
 /** @param {DaybookRow} row */
-function paymentOf({ payment_method, payment_status, cash_paid, total_minor, review_reason }) {
+function paymentOf({ payment_method, payment_status, paid_by, total_minor, review_reason }) {
     if (total_minor === 0 && !review_reason) return null;
     const isOpen = ['WAITING', 'PROCESSING', 'FAILED'].includes(payment_status ?? '');
     return h(
         'span',
-        METHODS[payment_method] ?? payment_method,
+        METHODS[payment_method ?? ''] ?? payment_method,
         isOpen ? h('small', { class: 'bad' }, 'not paid yet') : null,
         payment_status === 'WRITTEN_OFF' ? h('small', 'written off') : null,
         review_reason && h('small', { title: reviewText(review_reason) }, `marked: ${words(review_reason)}`),
-        payment_status === 'PAID' && cash_paid === false ? h('small', 'paid later by card') : null,
+        paid_by && h('small', paid_by === 'CASH' ? 'paid later in cash' : 'paid later by card'),
     );
+}
+
+/** Returns what a row changes. Some change only the cash, or a driver's earnings. @param {DaybookRow} row */
+function amountOf({ total_minor, driver_minor, cash_minor, currency }) {
+    if (total_minor) return money(total_minor, currency);
+    const [minor, what] = driver_minor ? [driver_minor, 'to the driver'] : [cash_minor, 'in cash'];
+    return minor ? h('span', money(minor, currency), h('small', what)) : null;
 }
 
 /** @param {DaybookRow[]} rows @param {string} zone */
@@ -88,13 +95,14 @@ function ridesTable(rows, zone) {
     // Accountants may not open a booking.
     const opens = claims().role !== 'accountant';
     const timeOf = (/** @type {DaybookRow} */ { booking_id, at_ms }) =>
-        opens ? link(booking_id, dateAndTime(at_ms, zone)) : dateAndTime(at_ms, zone);
+        opens && booking_id ? link(booking_id, dateAndTime(at_ms, zone)) : dateAndTime(at_ms, zone);
     /** @type {Column<DaybookRow>[]} */
     const columns = [
         { name: 'Time', kind: 'main', cell: (row) => h('span', { class: 'when' }, timeOf(row)) },
         {
             name: 'Customer',
-            cell: ({ rider, passenger, reference }) =>
+            cell: ({ rider_id, rider, passenger, reference }) =>
+                rider_id &&
                 h('span', rider ?? 'Erased', h('small', [passenger, reference].filter(Boolean).join(', '))),
         },
         { name: 'Ride', kind: 'wide', cell: parts.way },
@@ -104,11 +112,7 @@ function ridesTable(rows, zone) {
         },
         { name: 'Outcome', cell: (row) => OUTCOMES[row.outcome] },
         { name: 'Payment', cell: paymentOf },
-        {
-            name: 'Amount',
-            kind: 'number',
-            cell: (row) => (row.total_minor ? money(row.total_minor, row.currency) : null),
-        },
+        { name: 'Amount', kind: 'number', cell: amountOf },
         {
             name: 'To print',
             kind: 'number',
@@ -116,8 +120,12 @@ function ridesTable(rows, zone) {
                 trip_id && total_minor ? h('a', { href: `#/reports/receipt/${trip_id}` }, 'Receipt') : null,
         },
     ];
-    const key = (/** @type {DaybookRow} */ row) => `${row.at_ms}.${row.booking_id}`;
-    return table('Rides', columns, rows, { key, faint: (row) => row.total_minor === 0 });
+    const key = (/** @type {DaybookRow} */ row) =>
+        `${row.at_ms}.${row.booking_id ?? row.driver_id}.${row.outcome}`;
+    return table('Rides', columns, rows, {
+        key,
+        faint: (row) => !row.total_minor && !row.driver_minor && !row.cash_minor,
+    });
 }
 
 /**
@@ -172,6 +180,11 @@ function totalsTable(totals, by, query) {
         { name: { day: 'Day', driver: 'Driver' }[by] ?? 'Account', kind: 'main', cell: title },
         { name: 'Rides', kind: 'number', cell: (row) => number(row.completed) },
         by === 'day' && { name: 'Cancelled', kind: 'number', cell: (row) => number(row.cancelled) },
+        by === 'driver' && {
+            name: 'Gave up',
+            kind: 'number',
+            cell: (row) => number(row.cancelled_by_driver ?? 0),
+        },
         by === 'day' && { name: 'No driver', kind: 'number', cell: (row) => number(row.expired) },
         {
             name: 'Mean wait',
@@ -183,7 +196,7 @@ function totalsTable(totals, by, query) {
         by !== 'account' && amount('To drivers', (row) => row.driver_minor),
         by !== 'account' && amount('Commission', (row) => row.platform_minor),
         amount('Tax', (row) => row.tax_minor),
-        amount('Refunds', (row) => row.corrections_minor),
+        by !== 'account' && amount('Corrections', (row) => row.corrections_minor),
         amount('Takings', (row) => row.total_minor),
         by !== 'day' && {
             name: 'Share',
@@ -216,6 +229,8 @@ function totalsCsv(totals, by) {
         ...(by === 'day' ? {} : parts.plainColumns('name')),
         ...parts.plainColumns('completed', 'cancelled', 'expired', 'mean_wait_sec', 'distance_m', 'currency'),
         ...parts.amountColumns('total', 'tax', 'platform', 'driver', 'corrections', 'tip', 'cash'),
+        ...parts.amountColumns('office_cash', 'adjustments'),
+        ...parts.plainColumns('cancelled_by_driver'),
     };
     return csv(columns, totals);
 }

@@ -83,7 +83,9 @@ function choices(bill) {
     const { status, payment_method } = bill;
     if (status === 'PAID') return [note(t('This bill is paid. Thank you.'))];
     if (status === 'WRITTEN_OFF') return [note(t('The office has waived this bill.'))];
-    const label = payment_method === 'WALLET' ? t('Pay from your wallet') : t('Pay by card');
+    const label =
+        { WALLET: t('Pay from your wallet'), ACCOUNT: t('Charge it to the account') }[payment_method] ??
+        t('Pay by card');
     const object = () => draw(objectionForm(bill));
     return [
         (status === 'FAILED' ? warning : note)(unpaidText(bill)),

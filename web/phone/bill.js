@@ -41,7 +41,13 @@ export const objectionFields = (status) => [
  * Explains a bill that waits, has failed, or lacks the bank's confirmation.
  * @param {Payment | LinkedBill} bill
  */
-export function unpaidText({ status, reason, review_reason, charge_at_ms, objected }) {
+export function unpaidText({ status, reason, review_reason, charge_at_ms, objected, raise_reason }) {
+    if (raise_reason && status === 'WAITING') {
+        const asked = t('The office asks you to pay this on top of a ride: “{reason}”.', {
+            reason: raise_reason,
+        });
+        return `${asked} ${objected ? t('You have objected.') : ''} ${t('Nothing is charged unless you pay it.')}`;
+    }
     if (objected && status !== 'PROCESSING') return `${t('You have objected.')} ${objectionEffect(status)}`;
     if (status === 'FAILED') return FAILURES[reason ?? ''] ?? t('The payment has failed.');
     if (status !== 'WAITING') return t('The payment is not confirmed yet.');

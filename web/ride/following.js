@@ -2,6 +2,7 @@
 
 import { h } from '../dom.js';
 import { duration, money } from '../format.js';
+import { PAID } from '../paid.js';
 import { pushRow } from '../phone/account.js';
 import { isPending, send } from '../phone/commands.js';
 import { patiently } from '../phone/network.js';
@@ -29,7 +30,6 @@ import {
 } from '../phone/parts.js';
 import { openEmergency } from '../phone/safety.js';
 import { ask, closePanel, complain, openWhenRead, say } from '../phone/shell.js';
-import { PAID } from '../receipt.js';
 import { distanceM } from '../route.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';

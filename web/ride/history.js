@@ -5,7 +5,6 @@ import { me } from '../phone/account.js';
 import { patiently } from '../phone/network.js';
 import { button, dotted, nameOf, row, rows, when } from '../phone/parts.js';
 import { closePanel, openPages, openWhenRead } from '../phone/shell.js';
-import { receiptView } from '../receipt.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 import { follow, isOpen } from './journey.js';
@@ -29,12 +28,17 @@ const payButton = (payment) => button(t('Pay the tip'), () => pay(payment).then(
 /** @param {string} trip */
 export function openReceipt(trip) {
     const reading = patiently('GET', url('/v1/trips/{id}/receipt', { id: trip }));
-    openWhenRead(t('Receipt'), reading, (receipt) => [
-        receiptView(receipt),
-        !receipt.late_tip && lateTipButton(receipt, receipt.ended_at_ms),
-        receipt.late_tip?.status === 'FAILED' && payButton(receipt.late_tip.payment_id),
-        button(t('Print or save'), () => print()),
-    ]);
+    // Few visits need this module, so the page starts without it.
+    openWhenRead(
+        t('Receipt'),
+        Promise.all([reading, import('../receipt.js')]),
+        ([receipt, { receiptView }]) => [
+            receiptView(receipt),
+            !receipt.late_tip && lateTipButton(receipt, receipt.ended_at_ms),
+            receipt.late_tip?.status === 'FAILED' && payButton(receipt.late_tip.payment_id),
+            button(t('Print or save'), () => print()),
+        ],
+    );
 }
 
 /** A line that leads to the booking while it is open, and later to its receipt. @param {Booking} booking */

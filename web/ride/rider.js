@@ -278,7 +278,8 @@ function paymentRequest(payment, title, refuse) {
     if (attempt.isRunning && attempt.id === payment_id) return note(t('Paying…'));
     const card = cardName();
     const label =
-        payment_method === 'WALLET' ? t('Pay from your wallet') : card && t('Pay with {card}', { card });
+        { WALLET: t('Pay from your wallet'), ACCOUNT: t('Charge it to the account') }[payment_method ?? ''] ??
+        (card && t('Pay with {card}', { card }));
     const waits = { disabled: attempt.isRunning || isPending('card') };
     return h(
         'div',

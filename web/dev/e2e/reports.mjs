@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
+import { downloaded } from '../downloads.mjs';
 import { CITY, eventually, PLACES, scenario } from '../stage.mjs';
 
 const SELLER = {
@@ -19,24 +20,6 @@ const FORMULA = '=1+1';
 
 const place = ({ lat, lng, name }) => ({ lat, lng, address: name });
 const sum = (values) => values.reduce((total, value) => total + value, 0);
-
-/** Returns the lines of a CSV text as objects. */
-function parse(text) {
-    const cells = (line) => [...`${line},`.matchAll(/("(?:[^"]|"")*"|[^,]*),/g)].map(([, cell]) => cell);
-    const [names, ...lines] = text.trimEnd().split('\r\n').map(cells);
-    return lines.map((line) => Object.fromEntries(names.map((name, n) => [name, line[n]])));
-}
-
-/** Presses the button for the CSV file, and returns the lines of the file. */
-async function downloaded(page) {
-    await page.tool('Browser.setDownloadBehavior', { behavior: 'deny' });
-    await page.run(`
-        window.saved = null;
-        window.createUrl ??= URL.createObjectURL;
-        URL.createObjectURL = (blob) => (blob.text().then((text) => (window.saved = text)), createUrl(blob));`);
-    await page.click('Download CSV');
-    return parse(await page.until('window.saved'));
-}
 
 /** Takes a picture of what a printer gets. */
 async function printed(page, name) {
@@ -154,12 +137,12 @@ await scenario({ city: { seller: SELLER }, settings }, async (stage) => {
     await page.see('Room 214');
     await page.audit('reports-rides');
     await page.click('Show more');
-    await page.see(`${CANCELLED + 4} rows`);
+    await page.see(`${CANCELLED + 5} rows`);
     const lines = await downloaded(page);
     const minor = (name) => sum(lines.map((line) => Math.round(100 * Number(line[`${name}_amount`]))));
-    assert.equal(lines.length, CANCELLED + 4);
+    assert.equal(lines.length, CANCELLED + 5);
     assert.equal(lines[0].rider, `'${FORMULA}`);
-    assert.equal(lines.at(-1).total_amount, '-3.00');
+    assert.deepEqual([lines.at(-2).total_amount, lines.at(-1).driver_amount], ['-3.00', '-1.50']);
     const days = await totals();
     for (const name of ['total', 'tax', 'platform', 'driver', 'tip'])
         assert.equal(minor(name), sum(days.map((day) => day[`${name}_minor`])), name);
