@@ -80,7 +80,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
         &["fuzz", "samples", "testkit"],
     ),
     ("roads", &["proto"], &["fuzz"]),
-    ("sim-harness", &["api", "domain", "proto", "roads"], &["forwarding"]),
+    ("sim-harness", &["api", "domain", "proto", "roads", "samples"], &["forwarding"]),
     (
         "sim-processes",
         &["api", "proto", "roads", "sim-harness"],
@@ -99,10 +99,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
             "membership",
             "node",
             "proto",
+            "samples",
             "services",
             "sim-harness",
         ],
-        &["actors", "samples"],
+        &["actors"],
     ),
     ("sim-matching", &["domain", "proto", "roads"], &[]),
     (

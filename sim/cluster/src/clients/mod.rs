@@ -17,6 +17,7 @@ pub mod position_probe;
 pub mod prices;
 pub mod read_probe;
 pub mod regions;
+mod ride_for_later;
 pub mod rush;
 pub mod unstarted_ride;
 pub mod wallets;
@@ -53,6 +54,7 @@ use sim_harness::clients::counters::ClientCounters;
 use sim_harness::clients::population::Population;
 use sim_harness::history::{AtEnd, History, Observation, Operation};
 use sim_harness::payments::WaitingBillStats;
+use sim_harness::payments::records::PaymentsAtEnd;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
@@ -348,6 +350,9 @@ impl City {
             rush::run_rush_hour(&self).await;
             return Ok(());
         }
+        if self.plan.has(Feature::TwoRegions) || self.plan.has(Feature::Payments) {
+            wait_for_level(&[self.cluster.running(), self.cluster.next_region()].concat()).await;
+        }
         if self.plan.has(Feature::TwoRegions) {
             regions::set_file([0, 1].map(|region| self.cluster.first_of(region))).await;
         }
@@ -374,11 +379,12 @@ impl City {
             }
             position_probe::check_positions_are_fresh(&self).await;
         }
-        regions::cancel_rides_for_later(&self).await;
+        regions::cancel_rebooked_rides(&self).await;
         self.closed.set(true);
         for task in others {
             task.await?;
         }
+        regions::remove_lost_region(&self).await;
         let notes = match operators {
             Some(operators) => Some(operators.await?),
             None => None,
@@ -398,20 +404,7 @@ impl City {
         regions::read_trips_left_behind(&self, &at_end).await;
         self.report_violations(regions::check_return(&self, &at_end).await);
         *self.at_end.borrow_mut() = at_end;
-        if let Some(payments) = self.people.settle_payments(&self.drivers()).await {
-            self.waiting_bills.set(WaitingBillStats::of(&self.history.read(), &payments));
-            let found = if self.lines.traffic().have_moved {
-                invariants::regions::check_payments(&self.history.read(), &payments)
-            } else {
-                check_payments(&self.history.read(), &payments)
-            };
-            self.report_violations(
-                found.iter().map(|one| Violation::new(one.invariant(), one.to_string())),
-            );
-            if self.plan.pays_in_one_region() {
-                self.report_violations(wallets::audit(&self, &payments).await);
-            }
-        }
+        let payments = self.audit_payments().await;
         self.report_violations(events::check(&self).await);
         if let Some(notes) = notes {
             office::audit(&self, notes).await;
@@ -420,7 +413,7 @@ impl City {
             self.report_violations(calls.await??);
         }
         if self.workload == Workload::Chaotic && self.rested.get().is_some() {
-            self.report_violations(accountant::audit(&self).await);
+            self.report_violations(accountant::audit(&self, payments.as_ref()).await);
         }
         if self.plan.has(Feature::Archive) {
             old_records::audit(&self).await;
@@ -435,6 +428,25 @@ impl City {
             );
         }
         Ok(())
+    }
+
+    /// Lets riders pay what they still owe, and checks all payments. `None` in a run without any.
+    async fn audit_payments(&self) -> Option<PaymentsAtEnd> {
+        let payments = self.people.settle_payments(&self.drivers()).await?;
+        self.waiting_bills.set(WaitingBillStats::of(&self.history.read(), &payments));
+        let found = if self.lines.traffic().have_moved {
+            invariants::regions::check_payments(&self.history.read(), &payments)
+        } else {
+            check_payments(&self.history.read(), &payments)
+        };
+        self.report_violations(
+            found.iter().map(|one| Violation::new(one.invariant(), one.to_string())),
+        );
+        // With two regions, the accountant compares the wallets of both.
+        if !self.plan.has(Feature::TwoRegions) {
+            self.report_violations(wallets::audit(self, &payments).await);
+        }
+        Some(payments)
     }
 
     /// Starts the probes, and the clients of features that end by themselves when the city closes.
@@ -463,6 +475,7 @@ impl City {
             tasks.push(spawn_local(backups::run(city())));
         }
         tasks.extend(has(Feature::TwoRegions).then(|| spawn_local(regions::take_over(city()))));
+        tasks.extend(has(Feature::TwoRegions).then(|| spawn_local(ride_for_later::run(city()))));
         tasks.extend(has(Feature::Hails).then(|| spawn_local(people::hail(city()))));
         tasks.extend(has(Feature::LiveMap).then(|| spawn_local(live_map::run(city()))));
         tasks.extend(has(Feature::Unscaled).then(|| spawn_local(duty_probe::run(city()))));
@@ -626,6 +639,17 @@ pub async fn poll_until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>)
         sleep(POLL_INTERVAL).await;
     }
     panic!("timed out waiting until {what}");
+}
+
+/// Waits until a new cluster has risen to feature level 4, whose rules the checks know.
+async fn wait_for_level(nodes: &[usize]) {
+    for node in nodes {
+        poll_until("the feature level has risen", async || {
+            let (_, cluster) = get_once(*node, "/v1/cluster").await.ok()?;
+            (cluster["level"] == proto::machine::Level::FOURTH.0).then_some(())
+        })
+        .await;
+    }
 }
 
 /// The response to a request that must not be refused.

@@ -236,7 +236,12 @@ pub(super) async fn hail(city: Rc<City>) {
 }
 
 /// Registers a rider and saves their card. If there is a next region, waits until it has both.
-async fn register_rider(city: &City, name: &str, body: Value, rng: &mut SeededRng) -> RiderId {
+pub(super) async fn register_rider(
+    city: &City,
+    name: &str,
+    body: Value,
+    rng: &mut SeededRng,
+) -> RiderId {
     let uncopied = &city.regions.uncopied_people;
     uncopied.update(|people| people + 1);
     let me = id(&city.register(&mut city.phone(name), "/v1/riders", body).await, "rider_id");
@@ -275,7 +280,7 @@ pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
 /// Runs a rider until the city closes. In a quiet city, until their last booking ends.
 pub(super) async fn ride(city: Rc<City>, n: usize) {
     let name = format!("rider {n}");
-    let has_wallet = city.plan.pays_in_one_region();
+    let has_wallet = city.plan.has(Feature::Payments);
     let account = city.plan.has(Feature::Payments) && n % 4 == 3;
     let body = json!({ "name": name, "external_id": name, "account": account });
     let mut rng = SeededRng::of(city.seed, &name);
@@ -306,7 +311,8 @@ pub(super) async fn ride(city: Rc<City>, n: usize) {
             dropoff: random_point(&city, &mut rng),
         };
         city.people.ride(me, request, rng.fork()).await;
-        if has_wallet && n % 4 <= 1 {
+        // Friends can pay their shares only in the region of the bill.
+        if has_wallet && n % 4 <= 1 && !city.plan.has(Feature::TwoRegions) {
             wallets::split_last_fare(&city, &mut phone, n).await;
         }
     }

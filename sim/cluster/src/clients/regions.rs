@@ -21,6 +21,8 @@ use tokio::time::sleep;
 const INVARIANT: &str = "no stale search goes on";
 /// How soon the operator notices the failure.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a command that was decided before the fence may take to be applied, in milliseconds.
+const FENCE_DELAY_MS: u64 = 2_000;
 /// No run is as long as the operator's patience.
 const PATIENCE: Duration = Duration::from_mins(10);
 
@@ -39,8 +41,13 @@ pub struct Regions {
 
 /// Returns the phone of an operator who knows these nodes.
 pub fn operator(nodes: Vec<usize>) -> Phone {
+    operator_named(nodes, "operator of regions")
+}
+
+/// Like [`operator`]. Phones with different names make different idempotency keys.
+pub fn operator_named(nodes: Vec<usize>, name: &str) -> Phone {
     let lines = ClientContext::to(nodes, PATIENCE, RetryMode::UntilEndOfRun);
-    Phone::new(Party::Nobody, SeededRng::of(0, "operator of regions"), lines)
+    Phone::new(Party::Nobody, SeededRng::of(0, name), lines)
 }
 
 /// Tells two regions, by their machines, of each other. The first one serves city 1.
@@ -87,9 +94,20 @@ pub async fn take_over(city: Rc<City>) {
     expect_success("taking the city", operator.post(&path, json!({})).await);
 }
 
-/// Cancels the rides for later that a region has sent to the next one after its return. Their
-/// callers have booked again, so nobody follows these rides, and they would outlast the run.
-pub async fn cancel_rides_for_later(city: &City) {
+/// Takes a lost region that has not returned out of the file, so that no bill waits for it.
+pub async fn remove_lost_region(city: &City) {
+    if city.regions.outage.get().is_some() && city.regions.returned.borrow().is_empty() {
+        let nodes = city.cluster.first_of(1);
+        let urls = Vec::from_iter(nodes.iter().copied().map(http));
+        let file = json!({ "regions": { "2": { "nodes": urls } }, "cities": { "1": [2] } });
+        let set = operator_named(nodes, "last operator").put("/v1/regions", file).await;
+        expect_success("removing the lost region", set);
+    }
+}
+
+/// Cancels the rides for later that were booked too shortly before the loss to be copied, and that
+/// their region has sent after its return. Their callers have waited in vain, and booked again.
+pub async fn cancel_rebooked_rides(city: &City) {
     let Some(&old_node) = city.regions.returned.borrow().first() else { return };
     let mut desk = city.phone("desk of the next region");
     let history = city.history.read();
@@ -113,17 +131,24 @@ pub async fn cancel_rides_for_later(city: &City) {
     }
 }
 
-/// Reads the trips that the next region lacks from the lost one, if that has returned.
+/// Reads the trips that the next region lacks from the lost one, if that has returned. Those that
+/// it has changed after it had read its fence are left out.
 pub async fn read_trips_left_behind(city: &City, at_end: &AtEnd) {
     let machines = city.regions.returned.borrow().clone();
     if machines.is_empty() {
         return;
     }
     let mut operator = operator(machines);
+    // The fence is the last change of this document.
+    let document = expect_success("reading the fence", operator.get("/v1/documents/regions").await);
+    let fenced_at_ms = document["set_at_ms"].as_u64().expect("a document has its time");
     for (id, _) in at_end.trips.iter().filter(|(_, copy)| copy.is().is_none()) {
         let Ok(trip) = operator.get(&format!("/v1/trips/{id}")).await else { continue };
         let trip: api::Trip = serde_json::from_value(trip).expect("the response is a trip");
-        city.regions.trips_left_behind.borrow_mut().insert(*id, TripAtEnd::from(&trip));
+        let trip = TripAtEnd::from(&trip);
+        if trip.path.last().is_some_and(|(_, at_ms)| *at_ms <= fenced_at_ms + FENCE_DELAY_MS) {
+            city.regions.trips_left_behind.borrow_mut().insert(*id, trip);
+        }
     }
 }
 
@@ -131,7 +156,7 @@ pub async fn read_trips_left_behind(city: &City, at_end: &AtEnd) {
 /// Their riders have booked again. Only rides for later go on. `at_end` has the records of the
 /// second region.
 pub async fn check_return(city: &City, at_end: &AtEnd) -> Vec<Violation> {
-    let machines = city.regions.returned.take();
+    let machines = city.regions.returned.borrow().clone();
     if machines.is_empty() {
         return Vec::new();
     }

@@ -7,7 +7,7 @@
 
 use crate::clients::old_records::savers;
 use crate::clients::phone::{Party, Phone};
-use crate::clients::{City, expect_success};
+use crate::clients::{City, expect_success, regions};
 use crate::invariants::Violation;
 use crate::plan::feature::Feature;
 use api::{Rider, Split};
@@ -26,16 +26,19 @@ fn rider(n: usize) -> RiderId {
     RiderId::of_name(&format!("rider {n}"))
 }
 
-/// Credits the wallet of a new rider.
+/// Credits the wallet of a new rider, in each region.
 pub(super) async fn fund(city: &City, rider: RiderId) {
     let mut phone = city.phone(&format!("cashier of {rider}"));
     let policy = expect_success("reading the policy", phone.get("/v1/policy").await);
     let currency = &policy["policy"]["tariff"]["currency"];
     let credit = json!({ "kind": "CREDIT", "amount_minor": FUNDED_MINOR, "currency": currency });
-    expect_success(
-        "crediting a wallet",
-        phone.post(&format!("/v1/riders/{rider}/wallet"), credit).await,
-    );
+    let path = format!("/v1/riders/{rider}/wallet");
+    let next = Some(city.cluster.next_region()).filter(|nodes| !nodes.is_empty());
+    for mut phone in
+        next.map(|nodes| regions::operator_named(nodes, &path)).into_iter().chain([phone])
+    {
+        expect_success("crediting a wallet", phone.post(&path, credit.clone()).await);
+    }
 }
 
 /// Lets the rider with the number `n` split their last fare with the next two riders, if it is

@@ -3,6 +3,7 @@
 //! nodes report.
 
 pub mod able;
+pub mod books;
 pub mod converged;
 pub mod covered;
 pub mod daybook;

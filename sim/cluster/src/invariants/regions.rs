@@ -42,8 +42,8 @@ pub fn check(
 
 /// Checks the payments of a run in which clients moved to another region.
 ///
-/// The next region obeys all invariants of payments. The first one keeps its own books, which no
-/// client reads. But it may charge only once, and only for a ride that ended there: a region that
+/// The next region obeys all invariants of payments. The accountant reads the books of the first
+/// one. It may charge only once, and only for a ride that ended there: a region that
 /// returns must not charge a fee for a trip that has gone on elsewhere.
 pub fn check_payments(observations: &[Observation], at_end: &PaymentsAtEnd) -> Vec<Violation> {
     let (before, after) = split_at_move(observations);

@@ -215,12 +215,6 @@ impl Schedule {
         self.features.contains(&feature)
     }
 
-    /// Whether riders pay, and all money stays in the books of one region. Only then do they have
-    /// wallets, and a consumer gets all events.
-    pub fn pays_in_one_region(&self) -> bool {
-        self.has(Feature::Payments) && !self.has(Feature::TwoRegions)
-    }
-
     pub fn regions(&self) -> usize {
         1 + usize::from(self.has(Feature::TwoRegions))
     }

@@ -59,6 +59,12 @@ pub const ALL: &[SeededBug] = &[
         PAYMENTS,
     ),
     bug("daybook-drops-row", "some bookings get no row in the daybook", PLAIN),
+    bug("refund-keeps-tax", "a refund takes back none of its ride's tax", PAYMENTS),
+    bug(
+        "billed-in-both-regions",
+        "a ride that has ended in two regions is earned in both",
+        "--plain --with two-regions,payments --only slow-link",
+    ),
     bug("surge-after-off", "prices have surge although an operator has turned it off", OFFICE),
     bug("quote-ignored", "a booking gets the current price, not the one its rider saw", OFFICE),
     bug(

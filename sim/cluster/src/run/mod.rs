@@ -134,7 +134,9 @@ impl Job {
             flags,
             provider: plan.has(Feature::Payments).then(|| Arc::new(SimulatedProvider::new(seed))),
             centre: plan.has(Feature::Emergencies).then(|| Arc::new(SimulatedCentre::new(seed))),
-            sink: plan.pays_in_one_region().then(|| Arc::new(SimulatedSink::new(seed))),
+            // A lost region takes the events with it that it has not sent yet.
+            sink: (plan.has(Feature::Payments) && !plan.has(Feature::TwoRegions))
+                .then(|| Arc::new(SimulatedSink::new(seed))),
             archives: SimulatedArchive::for_regions(databases, plan.sets_clocks()),
             actor_panics: plan.actor_panic_period().map(|it| Arc::new(ActorPanics::new(seed, it))),
             unknown_outcomes: plan

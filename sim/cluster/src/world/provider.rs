@@ -56,7 +56,7 @@ impl SimulatedProvider {
     }
 
     pub fn end_faults(&self) {
-        self.0.lock().set_faults(Faults::default(), now());
+        self.0.lock().end_faults(now());
     }
 
     /// Returns the charges and refunds so far, with times in milliseconds of the run.

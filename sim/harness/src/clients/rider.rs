@@ -105,6 +105,7 @@ async fn ride_once(
     let mut gives_up_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
     let new_booking = choose_ride(context, rider, request, rng);
     let cancels_at_end = habits.cancels_at_end || new_booking.by_staff;
+    let is_for_later = new_booking.pickup_at.is_some();
     let ignores_debt = new_booking.by_staff && new_booking.payment_method.as_deref() == Some(CASH);
     let note_exemption = |booking| {
         if ignores_debt {
@@ -137,6 +138,7 @@ async fn ride_once(
             PollResult::Is(now) => now,
             PollResult::NoResponse => continue,
             // The region was lost. If the booking had a driver, their phone brings the ride back.
+            // The next region has a copy of a ride for later.
             PollResult::Gone if region.number() != booked_in => {
                 let now = client.mono();
                 if missing_since.is_none() {
@@ -144,7 +146,7 @@ async fn ride_once(
                 }
                 let waited_ms = now.since(*missing_since.get_or_insert(now));
                 let timeout_ms = region.restore_timeout_ms() + habits.moves_within_ms;
-                if !region.has_driver(booking) || waited_ms >= timeout_ms {
+                if !region.has_driver(booking) && !is_for_later || waited_ms >= timeout_ms {
                     return RideOutcome::Lost;
                 }
                 continue;

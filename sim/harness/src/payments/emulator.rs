@@ -132,6 +132,13 @@ impl Emulator {
         self.fault_generator.set(faults, now);
     }
 
+    /// Ends all faults, and forgets the errors that it would replay. The real service forgets them
+    /// after a day, for which no run can wait.
+    pub fn end_faults(&mut self, now: WallMs) {
+        self.set_faults(Faults::default(), now);
+        self.kept.retain(|_, response| response.status < 500);
+    }
+
     /// Sets how long a response takes from now on, in milliseconds.
     pub const fn set_response_ms(&mut self, response_ms: u64) {
         self.response_ms = response_ms;

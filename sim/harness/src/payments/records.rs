@@ -159,7 +159,9 @@ impl PaymentsAtEnd {
 
     /// Whether a payment belongs to a trip of the first region that has no bill in this one.
     pub fn is_foreign(&self, id: PaymentId) -> bool {
-        id.region() == RegionId::FIRST && !self.bills.contains_key(&id.trip())
+        // A tip stays where it was given, even if the bill of its ride was reversed.
+        let is_here = self.payments.get(&id).is_some_and(|read| read.is().is_some());
+        id.region() == RegionId::FIRST && !self.bills.contains_key(&id.trip()) && !is_here
     }
 
     /// Sets aside the foreign payments after the first region was lost. Regions share the account
@@ -182,13 +184,12 @@ impl PaymentsAtEnd {
 
     /// Returns what a payment is to collect: the bill as settled, or the tip.
     pub fn due(&self, id: PaymentId) -> Option<Money> {
+        if id.is_tip() {
+            let tip = self.payments.get(&id)?.is()?;
+            return Some(Money { minor: tip.total_minor, currency: tip.currency.clone() });
+        }
         let bill = self.bills.get(&id.trip())?;
-        let minor = if id.is_tip() {
-            self.payments.get(&id)?.is()?.total_minor
-        } else {
-            self.settled_minor(id).unwrap_or(bill.minor)
-        };
-        Some(Money { minor, ..bill.clone() })
+        Some(Money { minor: self.settled_minor(id).unwrap_or(bill.minor), ..bill.clone() })
     }
 
     /// Returns that amount if it is paid.

@@ -100,6 +100,12 @@ impl ProviderServer {
         *self.provider.nodes.lock() = Some((Box::new(nodes), SeededRng::of(seed, "webhooks")));
     }
 
+    /// See [`Emulator::end_faults`].
+    pub fn end_faults(&self) {
+        let now = self.provider.clock.wall();
+        self.emulator().end_faults(now);
+    }
+
     /// Changes the faults from now on.
     pub fn set_faults(&self, faults: Faults) {
         let now = self.provider.clock.wall();

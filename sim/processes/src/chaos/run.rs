@@ -251,7 +251,7 @@ impl Settings {
                         let done = runner.run(&self.kinds, seed).await;
                         over.store(true, Ordering::Relaxed);
                         if let Some(provider) = &self.provider {
-                            provider.set_faults(Faults::default());
+                            provider.end_faults();
                         }
                         if let Some(centre) = &self.centre {
                             centre.centre().set_faults(CentreFaults::default());

@@ -51,6 +51,21 @@ const TESTS: &[CoveringTest] = &[
         name: "cash_that_a_rider_brings_to_the_office_pays_the_debt_and_the_driver",
     },
     CoveringTest {
+        commands: &["RaiseBill"],
+        file: "node/tests/it/bills/corrections.rs",
+        name: "a_raise_is_charged_only_when_its_payer_accepts_it",
+    },
+    CoveringTest {
+        commands: &["SetBreakdown"],
+        file: "domain/tests/it/books/corrections.rs",
+        name: "an_unpaid_bill_of_level_3_is_settled_with_its_tax",
+    },
+    CoveringTest {
+        commands: &["DecideSharedBill", "DebitWallet", "RecordDebit", "StoreDormantRides"],
+        file: "tests/processes/regions/bills.rs",
+        name: "a_lost_region_pays_its_wallet_rides_once_and_leaves_its_rides_for_later",
+    },
+    CoveringTest {
         commands: &["Restore"],
         file: "node/tests/it/phone_backup.rs",
         name: "another_region_restores_a_trip_only_from_its_drivers_unmodified_backup",

@@ -8,11 +8,13 @@ use crate::history::{Observation, PaymentObservation, PaymentRequests, Read};
 use crate::money::{Money, Sums};
 use crate::payments::records::{Earnings, PaymentsAtEnd, Statement, total, unbalanced};
 use crate::random::SeededRng;
-use api::{Accounts, DriverBalances, PastTrip, Payment, PaymentStatus};
+use api::client::Party;
+use api::{Accounts, DriverBalances, PastTrip, Payment, PaymentStatus, Receipt};
 use futures_util::stream::{self, StreamExt};
 use proto::record::payments::Method;
 use proto::units::Clock;
-use proto::{DriverId, PaymentId};
+use proto::{Code, DriverId, PaymentId, TripId};
+use samples::books::{Price, Sale};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of drivers whose trips are read at the same time.
@@ -54,6 +56,13 @@ pub async fn read_payments(
         at_end.payments.extend(read_all(client, seed, open, read, same).await);
         at_end.statement = payments.statement(clock);
         if has_moved {
+            // The ride has also ended in the first region, whose bill stands.
+            let is_reversed = |read: &Read<Payment>| matches!(read, Read::Missing(why) if why.contains(Code::WrongRegion.as_str()));
+            at_end.bills.retain(|trip, _| {
+                !at_end.payments.get(&PaymentId::of(*trip)).is_some_and(is_reversed)
+            });
+            at_end.invoiced.retain(|trip| at_end.bills.contains_key(trip));
+            at_end.prepaid.retain(|trip| at_end.bills.contains_key(trip));
             at_end.set_aside_foreign();
         }
         let unread = at_end.statement.charges.iter().filter_map(|line| line.payment);
@@ -64,6 +73,7 @@ pub async fn read_payments(
             let made = refunded.get(id).copied().unwrap_or(0);
             let done = payment.status != PaymentStatus::Processing
                 && payment.charge_at_ms.is_none()
+                && payment.processing_refund.is_none()
                 && payment.refunded_minor == made;
             (!done).then_some(*id)
         }));
@@ -103,18 +113,30 @@ async fn read_earnings(
     };
     let drivers = trips.keys().copied().collect();
     let balances = read_all(client, seed, drivers, balances, sums).await;
+    let is_settled = |trip: &TripId| at_end.settled_minor(PaymentId::of(*trip)).is_some();
+    let settled = at_end.bills.keys().copied().filter(is_settled).collect();
+    let receipt = |trip| {
+        let payer = at_end.payments[&PaymentId::of(trip)].is().expect("it is settled").rider_id;
+        client.api.receipt(Party::Rider(payer), trip)
+    };
+    let receipts = read_all(client, seed, settled, receipt, |it| it).await;
     let with_earnings = |(driver, read): (DriverId, Read<Sums>)| {
         let mut earned = Sums::default();
         for trip in trips.get(&driver).into_iter().flatten() {
-            if let Some(mut part) = money(trip.driver_minor, trip.currency.as_ref()) {
-                let settled = at_end.settled_minor(PaymentId::of(trip.trip_id));
-                if let Some((settled_minor, billed_minor)) = settled.zip(trip.total_minor) {
-                    part.minor = part.minor * settled_minor / billed_minor;
-                }
-                earned.credit(&part);
-            }
             if let Some(tip) = at_end.collected(PaymentId::of_tip(trip.trip_id)) {
                 earned.credit(&tip);
+            }
+            if !at_end.bills.contains_key(&trip.trip_id) {
+                continue;
+            }
+            if let Some(mut part) = money(trip.driver_minor, trip.currency.as_ref()) {
+                // The list may have been read before the settlement.
+                if let Some(read) = receipts.get(&trip.trip_id).and_then(Read::is)
+                    && trip.total_minor != Some(read.total_minor)
+                {
+                    part.minor = settled_part(read, part.minor);
+                }
+                earned.credit(&part);
             }
             let got_cash = trip.cash_paid == Some(true);
             if let Some(cash) = money(trip.total_minor, trip.currency.as_ref()).filter(|_| got_cash)
@@ -130,6 +152,20 @@ async fn read_earnings(
         (driver, read)
     };
     balances.into_iter().map(with_earnings).collect()
+}
+
+/// Returns what the model leaves of a driver's part after the settlement of its bill.
+fn settled_part(receipt: &Receipt, billed_part: u64) -> u64 {
+    let fee = receipt.cancellation_fee_minor.unwrap_or(0);
+    // A fee has no commission.
+    let (total, tax) = receipt
+        .fare
+        .as_ref()
+        .map_or_else(|| (fee, fee - billed_part), |it| (it.total_minor, it.tax_minor));
+    let [total, tax, commission] = [total, tax, total - tax - billed_part].map(u64::cast_signed);
+    let mut sale = Sale::new(Price { total, tax, commission, extras: 0 });
+    sale.settle(receipt.total_minor.cast_signed(), 0);
+    sale.earned.unsigned_abs()
 }
 
 /// Returns an amount, unless it is missing or zero.
