@@ -1,4 +1,5 @@
 """Riders save a card, ride and pay, at a node whose payment provider is localstripe.
+With STRIPE_SECRET_KEY, it is the test mode of Stripe itself.
 
 Arguments: the path of `hansom`, and that of `localstripe`. Exit status 1 if something is wrong.
 """
@@ -23,6 +24,9 @@ GOOD_CARD = "4242424242424242"
 BAD_CARD = "4000000000000341"
 PUBLISHABLE_KEY = "pk_test_localstripe"
 WITHIN_SECONDS = 20
+STRIPE_KEY = os.environ.get("STRIPE_SECRET_KEY")
+# Stripe takes no card numbers from a server, and has test methods for the same cards.
+STRIPE_METHODS = {GOOD_CARD: "pm_card_visa", BAD_CARD: "pm_card_chargeCustomerFail"}
 
 
 def free_port():
@@ -83,8 +87,12 @@ class Cluster:
             "payment_method_data[card][cvc]": "123",
         }
         saving = f"{self.provider}/v1/setup_intents/{setup['setup']}/confirm"
-        status, saved = send("POST", saving, urllib.parse.urlencode(form))
-        assert (status, saved["status"]) == (200, "succeeded"), saved
+        headers = {}
+        if STRIPE_KEY:
+            form = {"payment_method": STRIPE_METHODS[card]}
+            headers = {"Authorization": f"Bearer {STRIPE_KEY}"}
+        status, saved = send("POST", saving, urllib.parse.urlencode(form), **headers)
+        assert (status, saved.get("status")) == (200, "succeeded"), saved
         self.must("PUT", f"/v1/riders/{rider}/card", {"setup": setup["setup"]}, rider=rider)
         return rider
 
@@ -154,8 +162,9 @@ def check(cluster):
             sums[entry["account"]] = sums.get(entry["account"], 0) + entry["sum_minor"]
     assert sum(sums.values()) == 0, sums
     assert sums["provider"] == paid["total_minor"] - 100, sums
-    assert sums["losses"] == failed["total_minor"], sums
-    print(f"localstripe: {paid['total_minor']} {paid['currency']} paid, 100 refunded, one card declined")
+    assert sums["losses"] == cluster.must("GET", f"/v1/trips/{failed['trip_id']}/receipt")["driver_minor"], sums
+    assert -sums["tax"] == cluster.must("GET", f"/v1/payments/{paid['payment_id']}")["tax_minor"], sums
+    print(f"{cluster.provider}: {paid['total_minor']} {paid['currency']} paid, 100 refunded, one card declined")
 
 
 def main(hansom, localstripe):
@@ -172,7 +181,6 @@ def main(hansom, localstripe):
 
         port = free_port()
         provider = f"http://127.0.0.1:{port}"
-        start("localstripe", localstripe, "--port", str(port), "--from-scratch")
         settings = {
             "name": "stripe",
             "url": provider,
@@ -182,6 +190,12 @@ def main(hansom, localstripe):
             # localstripe does not know this parameter.
             "off_session": False,
         }
+        if STRIPE_KEY:
+            assert STRIPE_KEY.startswith(("sk_test_", "rk_test_")), "STRIPE_SECRET_KEY is no test key"
+            provider = "https://api.stripe.com"
+            settings |= {"url": provider, "api_key": STRIPE_KEY, "off_session": True}
+        else:
+            start("localstripe", localstripe, "--port", str(port), "--from-scratch")
         with open(f"{home}/payments.json", "w") as file:
             json.dump([settings], file)
         http = f"127.0.0.1:{free_port()}"
@@ -190,7 +204,7 @@ def main(hansom, localstripe):
         log = start("node", hansom, "node", *node, *files)
         cluster = Cluster(f"http://{http}", provider)
         try:
-            eventually("localstripe responds", lambda: send("GET", f"{provider}/v1/customers"))
+            eventually("the provider responds", lambda: send("GET", f"{provider}/v1/customers"))
             eventually("the node is ready", lambda: send("GET", f"http://{http}/v1/cluster")[1].get("ready"))
             policy = cluster.must("GET", "/v1/policy")
             # No car moves here. With a top speed, each bill would wait.
