@@ -5,7 +5,7 @@ use super::RegionService;
 use crate::documents::regions::RegionTable;
 use actors::select;
 use domain::machine::Machine;
-use domain::rides::booking::transfer;
+use domain::rides::booking::{schedule, transfer};
 use domain::rides::fence::Fence;
 use futures_util::{StreamExt as _, stream};
 use ledger::LiveRecords;
@@ -15,7 +15,7 @@ use proto::record::command::Command;
 use proto::record::logins::Person;
 use proto::record::people::party::Party;
 use proto::record::regions::{DormantRides, Stamps};
-use proto::record::{Booking, Key, Rider};
+use proto::record::{Booking, BookingState, Key, Rider};
 use proto::{RegionId, RiderId};
 use serde::de::DeserializeOwned;
 
@@ -88,9 +88,14 @@ impl RegionService {
         let is_orphan = |booking: &mut Booking| {
             let city = booking.requirements.city;
             let fence = Fence(table.moved_at(city));
+            // A search may have found a driver since the copy was made. Their phone then brings the
+            // trip, and an adopted booking would end it.
+            let is_asleep = booking.state == BookingState::Scheduled
+                && schedule::due(booking).is_some_and(|due_at| due_at > fence.0);
+            let is_left = is_asleep && fence.covers_booking(booking);
             table.other_serving_region(self.region, city).is_none()
                 && table.fence(from, city) == Some(fence)
-                && (fence.covers_booking(booking) || transfer::leaving_to(booking).is_some())
+                && (is_left || transfer::leaving_to(booking).is_some())
                 && transfer::leaving_to(booking).is_none_or(|to| to == self.region)
         };
         let orphans = Vec::from_iter(rides.bookings.extract_if(.., is_orphan));
