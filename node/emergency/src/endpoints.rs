@@ -30,7 +30,7 @@ use http_server::response::Json;
 use http_server::routes;
 use http_server::state::HttpState;
 use http_server::web_origin::WebOrigin;
-use http_server::{Principal, cors, guard, no_such_method, no_such_path, origin_check};
+use http_server::{Principal, cors, devices, guard, no_such_method, no_such_path, origin_check};
 use proto::IncidentId;
 use proto::code::{Code, Refusal};
 use proto::units::Clock;
@@ -92,7 +92,9 @@ impl Deref for SosApp {
 impl Gate for SosApp {
     fn serve(self, endpoint: Arc<Endpoint<Self>>, request: Request) -> ResponseFuture {
         Box::pin(async move {
+            let http = self.http.get().and_then(Weak::upgrade);
             serve_emergency_service(
+                http.as_deref(),
                 self.verifier.as_deref(),
                 &self.audit,
                 &endpoint,
@@ -214,7 +216,12 @@ fn incident_view<T>(reader: Reader, body: T) -> Result<Viewed<T>, Refusal> {
 
 impl Agent {
     /// Returns true if the token is still valid. Streams check every few seconds.
-    fn is_valid(&self, app: &SosApp) -> bool {
+    async fn is_valid(&self, app: &SosApp) -> bool {
+        if let Some(http) = app.http.get().and_then(Weak::upgrade)
+            && devices::ends_stream(&http, &self.principal).await
+        {
+            return false;
+        }
         self.principal.revalidate(app.verifier.as_deref()).is_ok()
     }
 }

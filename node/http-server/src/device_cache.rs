@@ -15,7 +15,7 @@ const CACHE_TTL_MS: u64 = 10_000;
 /// Maximum number of cached devices, at some 50 bytes each. Further ones ask for each read.
 const CACHED_DEVICES_MAX: usize = 65_536;
 
-/// A rider's or driver's device, as its token names it.
+/// A person's device, as its token names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Device {
     pub(crate) person: Person,

@@ -1,4 +1,4 @@
-//! Refuses a device that was removed, but whose 12-hour token is still valid, and the positions of
+//! Refuses a device that was removed, but whose token is still valid, and the positions of
 //! a driver's device that is not in their car.
 //!
 //! A sign-out, a sign-up or a new phone number removes devices. That happens too often for the
@@ -14,11 +14,12 @@ use crate::state::HttpState;
 use domain::logins::{DeviceStatus, device_status, has_device, has_other_car_device};
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
-use proto::record::logins::{Logins, LoginsChange};
+use proto::record::logins::{Logins, LoginsChange, Person};
 use proto::rpc::{GetLogins, Submit};
 
-/// How long a driver's request waits for the leader that knows their devices, in milliseconds.
-const DRIVER_TIMEOUT_MS: u32 = 200;
+/// How long the request of a driver or of staff waits for the leader that knows their devices, in
+/// milliseconds.
+const AT_WORK_TIMEOUT_MS: u32 = 200;
 
 impl Device {
     fn of_rider(principal: &Principal) -> Option<Self> {
@@ -29,16 +30,21 @@ impl Device {
         Self::of(principal.token().filter(|it| matches!(it.identity, Identity::Driver(_)))?)
     }
 
-    /// Returns `None` for the token of an identity provider.
-    fn of(token: &VerifiedToken) -> Option<Self> {
-        Some(Self {
-            person: token.grant.holder,
-            invited_at: token.device_invited_at?,
-            generation: token.grant.generation,
-        })
+    /// Returns the device of a driver or of staff. They must go on working while the partition
+    /// with their logins has no leader.
+    fn at_work(principal: &Principal) -> Option<Self> {
+        Self::of(principal.token().filter(|it| !matches!(it.identity, Identity::Rider(_)))?)
     }
 
-    /// Returns `None` if this node has no replica with the rider's logins.
+    /// Returns `None` for the token of an identity provider.
+    fn of(token: &VerifiedToken) -> Option<Self> {
+        let invited_at = token.device_invited_at?;
+        // Unlike their grants, the logins of staff are stored without their tenant.
+        let person = token.operator.as_deref().map_or(token.grant.holder, Person::staff);
+        Some(Self { person, invited_at, generation: token.grant.generation })
+    }
+
+    /// Returns `None` if this node has no replica with the person's logins.
     fn local_status(self, http: &HttpState) -> Option<DeviceStatus> {
         let logins = http.host.local_logins(self.person)?;
         Some(device_status(&logins, self.invited_at, self.generation))
@@ -60,9 +66,9 @@ pub async fn check_write(http: &HttpState, principal: &Principal) -> Result<(), 
     if let Some(device) = Device::of_rider(principal) {
         return refuse_removed(device.ask_leader(http, REQUEST_TIMEOUT_MS).await?);
     }
-    let Some(device) = Device::of_driver(principal) else { return Ok(()) };
-    // A trip is in its rider's partition, and must go on while its driver's has no leader.
-    let status = device.ask_leader(http, DRIVER_TIMEOUT_MS).await.ok();
+    let Some(device) = Device::at_work(principal) else { return Ok(()) };
+    // Trips, emergencies and an operator's repairs do not need this partition, and must go on.
+    let status = device.ask_leader(http, AT_WORK_TIMEOUT_MS).await.ok();
     status.or_else(|| device.local_status(http)).map_or(Ok(()), refuse_removed)
 }
 
@@ -78,24 +84,21 @@ pub async fn check_read(http: &HttpState, principal: &Principal) -> Result<(), R
     Box::pin(http.devices.check(device, local, http.clock.mono(), ask_leader)).await
 }
 
-/// The same for a driver, who is admitted without any answer.
-pub(crate) async fn check_driver_read(
-    http: &HttpState,
-    principal: &Principal,
-) -> Result<(), Refusal> {
-    let Some(device) = Device::of_driver(principal) else { return Ok(()) };
+/// The same for a driver or staff, who are admitted without any answer.
+pub async fn check_read_at_work(http: &HttpState, principal: &Principal) -> Result<(), Refusal> {
+    let Some(device) = Device::at_work(principal) else { return Ok(()) };
     let local = device.local_status(http).unwrap_or(DeviceStatus::Unknown);
     if local == DeviceStatus::SignedIn && http.host.is_in_sync(device.person.slot()) {
         return Ok(());
     }
-    let ask_leader = device.ask_leader(http, DRIVER_TIMEOUT_MS);
+    let ask_leader = device.ask_leader(http, AT_WORK_TIMEOUT_MS);
     Box::pin(http.devices.check(device, Some(local), http.clock.mono(), ask_leader)).await
 }
 
-/// Returns true if an open stream must end. Without a replica, this node asks nobody: a stream
-/// follows only the booking for which it was opened, and ends after a minute anyway.
-pub(crate) async fn ends_stream(http: &HttpState, principal: &Principal) -> bool {
-    let local = Device::of_rider(principal).and_then(|device| device.local_status(http));
+/// Returns true if an open stream or socket must end. It sends no message unless this node's replica
+/// shows a removal. Without a replica it is false, and a stream ends after a minute anyway.
+pub async fn ends_stream(http: &HttpState, principal: &Principal) -> bool {
+    let local = principal.token().and_then(Device::of).and_then(|device| device.local_status(http));
     local == Some(DeviceStatus::Removed) && Box::pin(check_write(http, principal)).await.is_err()
 }
 
@@ -116,7 +119,7 @@ pub async fn check_in_car(http: &HttpState, principal: &Principal) -> Result<(),
     if local == DeviceStatus::SignedIn {
         return Ok(());
     }
-    let ask_leader = async { device.read_logins(http, DRIVER_TIMEOUT_MS).await.map(status) };
+    let ask_leader = async { device.read_logins(http, AT_WORK_TIMEOUT_MS).await.map(status) };
     let checked = http.car_devices.check(device, Some(local), http.clock.mono(), ask_leader);
     Box::pin(checked).await.or_else(|_| {
         device.local_status(http).map_or(Ok(()), refuse_removed)?;
@@ -133,7 +136,7 @@ pub async fn use_in_car(http: &HttpState, principal: &Principal) -> Result<(), R
     let local = http.host.local_logins(person).filter(|_| http.host.is_in_sync(person.slot()));
     let logins = match local.filter(|logins| logins.car_device == Some(invited_at)) {
         Some(logins) => logins,
-        None => device.read_logins(http, DRIVER_TIMEOUT_MS).await?,
+        None => device.read_logins(http, AT_WORK_TIMEOUT_MS).await?,
     };
     if logins.car_device == Some(invited_at) || !has_device(&logins, invited_at) {
         return Ok(());

@@ -108,12 +108,7 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
         endpoint.check_query(request.uri())?;
         let _read_permit = if is_sheddable { guard::admit_sheddable(http).await? } else { None };
         if !access.any_device {
-            if request.method().is_safe() {
-                devices::check_read(http, &principal).await?;
-                devices::check_driver_read(http, &principal).await?;
-            } else {
-                Box::pin(devices::check_write(http, &principal)).await?;
-            }
+            check_device(http, &principal, request.method().is_safe()).await?;
         }
         Ok::<_, Problem>(endpoint.run(request, state).await)
     };
@@ -134,6 +129,16 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
     Ok(response)
 }
 
+/// Refuses a device that has signed out.
+async fn check_device(http: &HttpState, caller: &Principal, is_read: bool) -> Result<(), Refusal> {
+    if is_read {
+        devices::check_read(http, caller).await?;
+        devices::check_read_at_work(http, caller).await
+    } else {
+        Box::pin(devices::check_write(http, caller)).await
+    }
+}
+
 /// Begins the inner spans of a request, if it is sampled.
 fn sample(http: &HttpState, caller: Identity, request: &Request) -> Option<Root> {
     let trace = request.extensions().get::<RequestTrace>()?;
@@ -147,8 +152,9 @@ fn sample(http: &HttpState, caller: Identity, request: &Request) -> Option<Root>
 }
 
 /// The gate of the emergency service. That service starts before the rest of the node, and has its
-/// own limits, so that no overload refuses a call for help.
+/// own limits, so that no overload refuses a call for help. `http` is `None` until that rest runs.
 pub async fn serve_emergency_service<S: Gate>(
+    http: Option<&HttpState>,
     verifier: Option<&Verifier>,
     trail: &AuditTrail,
     endpoint: &Endpoint<S>,
@@ -161,10 +167,14 @@ pub async fn serve_emergency_service<S: Gate>(
             let token = bearer(request.headers());
             let sender = verify(verifier, token).await.map_err(|why| unauthenticated(&why))?;
             let audit = trail.begin(endpoint.access, &sender, &request, || None);
-            let response = match authorize(sender, roles, tenancy, tenants, &mut request).await {
-                Ok(_) => endpoint.run(request, state).await,
-                Err(problem) => problem.into_response(),
+            let served = async {
+                let agent = authorize(sender, roles, tenancy, tenants, &mut request).await?;
+                if let Some(http) = http {
+                    check_device(http, &agent, request.method().is_safe()).await?;
+                }
+                Ok::<_, Problem>(endpoint.run(request, state).await)
             };
+            let response = served.await.into_response();
             let Some(mut audit) = audit else { return Ok(response) };
             return Ok(audit.note_response(response).await);
         }

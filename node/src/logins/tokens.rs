@@ -207,7 +207,8 @@ async fn sign_in(
 access!(revoke: signed);
 /// Signs a device out.
 ///
-/// It gets no further token. As in RFC 7009, an unknown device gets the same response.
+/// It gets no further token, and the one that it has changes nothing more. As in RFC 7009, an
+/// unknown device gets the same response.
 #[utoipa::path(
     post,
     path = "/v1/tokens/revoke",

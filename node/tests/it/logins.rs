@@ -3,7 +3,10 @@
 use crate::firm::{Firm, PUBLIC_URL, without_trace_id};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use testkit::{Client, Response, SQUARE, WAIT_TIMEOUT, booking_body, text};
+use testkit::{
+    Client, Phone, Response, SQUARE, WAIT_TIMEOUT, booking_body, merged, place, text, until,
+};
+use tokio::time::timeout;
 
 pub(crate) const PHONE: &str = "+358401230001";
 pub(crate) const THIEF: &str = "+358401230666";
@@ -32,6 +35,11 @@ impl Firm {
 
     pub(crate) async fn renew(&self, person: &str, device: u32) -> Response {
         self.node.post("/v1/tokens", &json!({ "person": person, "secret": secret(device) })).await
+    }
+
+    async fn sign_out(&self, person: &str, device: u32) {
+        let device = json!({ "person": person, "secret": secret(device) });
+        self.node.post("/v1/tokens/revoke", &device).await.expect(204);
     }
 
     /// Replaces the staff by members with these ids and roles.
@@ -144,12 +152,53 @@ async fn a_device_that_has_signed_out_neither_changes_nor_reads_with_its_token()
         let stays = firm.sign_in(person, 1).await;
         firm.clock.pass(1);
         let leaves = firm.sign_in(person, 2).await;
-        let device = json!({ "person": person, "secret": secret(2) });
-        firm.node.post("/v1/tokens/revoke", &device).await.expect(204);
+        firm.sign_out(person, 2).await;
         leaves.post(&path, &body).await.problem(401, "UNAUTHENTICATED");
         leaves.get(&format!("/v1/{kind}/{person}")).await.problem(401, "UNAUTHENTICATED");
         stays.post(&path, &body).await.ok();
     }
+
+    firm.set_staff(&[("pat", "dispatcher")]).await;
+    let stays = firm.sign_in("pat", 1).await;
+    firm.clock.pass(1);
+    let leaves = firm.sign_in("pat", 2).await;
+    firm.node.post("/v1/sos/1", &json!({ "entries": [{ "n": 0, "raised": {} }] })).await.ok();
+    let jobs = leaves.request("GET /v1/live?layers=jobs").stream().await;
+    firm.sign_out("pat", 2).await;
+    for (what, body) in [
+        (format!("POST /v1/riders/{ada}/notes"), json!({ "text": "Left a bag" })),
+        (format!("GET /v1/riders/{ada}"), Value::Null),
+        ("POST /v1/sos/1/notes".to_owned(), json!({ "text": "Called back" })),
+        ("GET /v1/sos/1".to_owned(), Value::Null),
+    ] {
+        leaves.send(&what, &body).await.problem(401, "UNAUTHENTICATED");
+        stays.send(&what, &body).await.ok();
+    }
+    timeout(WAIT_TIMEOUT / 2, jobs.text()).await.expect("the stream ends").unwrap();
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn the_socket_of_a_driver_who_has_signed_out_takes_no_position_and_closes() {
+    let firm = Firm::open("").await;
+    let office = firm.operator();
+    let dee = office.free_driver("dee", SQUARE).await;
+    let phone = firm.sign_in(&dee, 1).await;
+    let [mut sends, mut idles] = [Phone::open(&phone, &dee).await, Phone::open(&phone, &dee).await];
+    let ping = |at| merged(place(at), json!({ "type": "ping" })).to_string();
+    let lat = async || office.read(&format!("/v1/drivers/{dee}/meta")).await["lat"].as_f64();
+    let [before, after] = [(SQUARE.0 + 0.000_5, SQUARE.1), (SQUARE.0 + 0.001, SQUARE.1)];
+    let is_at = async |at: (f64, f64)| lat().await.is_some_and(|lat| (lat - at.0).abs() < 1e-5);
+    firm.clock.pass(4);
+    sends.send_text(ping(before)).await;
+    until("the socket takes positions", async || is_at(before).await).await;
+
+    firm.sign_out(&dee, 1).await;
+    sends.send_text(ping(after)).await;
+    for socket in [&mut sends, &mut idles] {
+        assert_eq!(socket.closed_with().await, Some((1008, "this device has signed out".into())));
+    }
+    assert!(is_at(before).await);
     firm.node.stop().await;
 }
 

@@ -62,7 +62,7 @@ pub(crate) async fn follow(State(app): State<SosApp>, agent: Agent) -> Reply {
     });
     let over = async move {
         let valid = async {
-            while agent.is_valid(&app) {
+            while agent.is_valid(&app).await {
                 sleep(TOKEN_CHECK_INTERVAL).await;
             }
         };

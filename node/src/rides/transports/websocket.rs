@@ -153,7 +153,9 @@ access!(open: DRIVER | GATEWAY, Driver, unmetered, essential);
 /// A browser cannot send `Authorization` here. A web app offers two subprotocols instead: `hansom`,
 /// and `hansom.token.` with the token behind it. The node responds with `hansom`.
 ///
-/// The node closes the socket with 1008 when the token expires, or after 16 bad messages in a row.
+/// The node closes the socket with 1008 when the token expires, when its device signs out, or after
+/// 16 bad messages in a row.
+///
 /// It closes it with 1013 if the app reads too slowly, or completes no message for 75 s. A reply to
 /// a ping is a message too. The code is also 1013 if another region takes over the city of a free
 /// driver. A new socket is then refused with `WRONG_REGION`. If a driver opens a ninth socket at
@@ -333,6 +335,11 @@ impl OpenSocket {
         if let Err(refusal) = self.caller.revalidate(self.app.http.verifier.as_deref()) {
             return Err(CloseReason::ClosedByServer(close_code::POLICY, refusal.detail));
         }
+        // Unlike `check_signed_in`, this also notices a sign-out at a node without a replica.
+        let checked = devices::check_read_at_work(&self.app.http, &self.caller).await;
+        if checked.is_err_and(|refusal| refusal.code == Code::Unauthenticated) {
+            return Err(signed_out());
+        }
         self.is_in_car = false;
         let Self { app, driver, city, context, .. } = self;
         if let Err(refusal) = redirect::check_driver_region(app, *context, *driver, city).await {
@@ -360,11 +367,18 @@ impl OpenSocket {
             .map_err(|_| CloseReason::ConnectionLost)
     }
 
+    /// Closes the socket of a device that has signed out, before it sends or gets anything more.
+    async fn check_signed_in(&self) -> Result<(), CloseReason> {
+        let has_signed_out = devices::ends_stream(&self.app.http, &self.caller).await;
+        if has_signed_out { Err(signed_out()) } else { Ok(()) }
+    }
+
     async fn send_event(
         &self,
         socket: &mut WebSocket,
         update: DriverUpdate,
     ) -> Result<(), CloseReason> {
+        self.check_signed_in().await?;
         let reader = Reader::new(Identity::Driver(self.driver), self.app.clock.wall());
         let region = self.app.documents.current().region();
         let Self { app, context, driver, .. } = self;
@@ -403,6 +417,7 @@ impl OpenSocket {
     ) -> Result<Option<Response>, CloseReason> {
         let now = self.app.clock.wall();
         self.last_message_at = self.app.clock.mono();
+        self.check_signed_in().await?;
         if !self.is_in_car && matches!(message, Message::Text(_) | Message::Binary(_)) {
             if let Err(refusal) = Box::pin(self.check_in_car()).await? {
                 let number = binary::frame_number(&message);
@@ -476,6 +491,10 @@ impl OpenSocket {
         checked.pings.into_iter().for_each(|ping| self.app.pings.apply_without_waiting(ping));
         Ok(checked.first_error.map(|problem| problem.refusal))
     }
+}
+
+fn signed_out() -> CloseReason {
+    CloseReason::ClosedByServer(close_code::POLICY, "this device has signed out".to_owned())
 }
 
 /// Sends the reason why a message was refused. The response to a frame is a frame.
