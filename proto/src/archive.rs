@@ -102,7 +102,8 @@ pub enum ArchiveError {
     /// The text is for operators, and contains no password.
     #[error("{0}")]
     Failed(String),
-    /// The database lacks the segment of the watermark, and so perhaps earlier ones too.
+    /// The database lacks the segment of the watermark, and so perhaps earlier ones too. Or
+    /// somebody has deleted rows of a segment.
     #[error("the database lacks records that the nodes have evicted")]
     WatermarkMissing,
 }

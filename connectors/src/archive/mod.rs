@@ -2,15 +2,17 @@
 //! schema.
 //!
 //! Each call is one transaction, which first checks the schema version and the region. A node
-//! remembers nothing about the database, so it can be replaced or restored while the node runs.
+//! relies on nothing that it remembers about the database, so that can be replaced or restored while the node runs.
 //!
 //! Only an adoption creates the tables. A cluster that has evicted records does not adopt an empty
 //! database by itself, so that database stays empty for the operator's `pg_restore`.
 
+mod audit;
 mod sql;
 mod transaction;
 
 use crate::postgres::{Pool, PostgresError, Server, Session};
+use audit::Audit;
 use parking_lot::Mutex;
 use proto::archive::{
     Adoption, ArchiveDatabase, ArchiveError, Call, Marks, Owner, Row, SegmentRef, Series,
@@ -19,7 +21,7 @@ use proto::archive::{
 use proto::machine::Class;
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, RegionId, WallMs};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +47,7 @@ pub struct PostgresArchive {
     drop_failed_at: Mutex<BTreeMap<Class, MonoMs>>,
     /// The last held segment of each series that the synchronous standbys are known to have.
     replicated: Mutex<BTreeMap<Series, SegmentRef>>,
+    audits: Mutex<BTreeMap<Series, Audit>>,
 }
 
 /// Reads and uploads share no connection, so that neither can starve the other.
@@ -79,6 +82,7 @@ impl PostgresArchive {
             pools,
             drop_failed_at: Mutex::default(),
             replicated: Mutex::default(),
+            audits: Mutex::default(),
         }
     }
 
@@ -116,6 +120,47 @@ impl PostgresArchive {
         call.await.map_err(|error| ArchiveError::Failed(error.0))
     }
 
+    fn with_audit<T>(&self, series: Series, work: impl FnOnce(&mut Audit) -> T) -> T {
+        work(self.audits.lock().entry(series).or_default())
+    }
+
+    /// Counts some rows of a series, if that is due. A failure only delays that.
+    async fn audit(&self, series: Series) {
+        let began = self.clock.mono();
+        let Some(mut from) = self.with_audit(series, |it| it.begin_turn(began)) else { return };
+        while self.clock.mono().since(began) < audit::TURN_MS {
+            let count = self.run(self.reads(), Access::Read, move |it| it.count_rows(series, from));
+            match count.await {
+                Ok(counted) => {
+                    self.with_audit(series, |it| it.record(from, counted));
+                    let Some(counted) = counted else { break };
+                    from = counted.period + 1;
+                }
+                Err(error) => {
+                    let (group, class) = (series.group, series.class.as_str());
+                    tracing::warn!(%group, class, %error, "failed to count archived rows, retrying later");
+                    return;
+                }
+            }
+        }
+        let now = self.clock.mono();
+        self.with_audit(series, |it| it.pause(now, now.since(began)));
+    }
+
+    /// Fails if a read up to this watermark may have missed a deleted row.
+    async fn check_complete(
+        &self,
+        series: Series,
+        watermark: SegmentRef,
+    ) -> Result<(), ArchiveError> {
+        let has_loss = || self.with_audit(series, |it| it.has_loss_until(watermark));
+        if has_loss() {
+            // The rows may be back, and a node that no longer leads has no other count.
+            self.audit(series).await;
+        }
+        if has_loss() { Err(ArchiveError::WatermarkMissing) } else { Ok(()) }
+    }
+
     /// Drops the table of a period to which no segment refers. A failure only delays that.
     async fn drop_unused_period(&self, series: Series) {
         let failed_at = self.drop_failed_at.lock().get(&series.class).copied();
@@ -137,6 +182,13 @@ impl ArchiveDatabase for PostgresArchive {
         Box::pin(async move {
             let read = move |it: Transaction| it.status(series, stored_until);
             let status = self.run(self.uploads(), Access::Read, read).await?;
+            // After an adoption, the caller must get as far as the reset, which may accept a loss.
+            if status.cursor.is_some_and(|cursor| Some(cursor.owner) == status.owner) {
+                self.audit(series).await;
+                if self.with_audit(series, |it| it.has_loss()) {
+                    return Err(ArchiveError::WatermarkMissing);
+                }
+            }
             // The caller evicts what is held. But an upload whose commit was cancelled is visible
             // although a synchronous standby may lack it. A later commit shows that it has arrived.
             if let Some(held) = status.held
@@ -170,8 +222,11 @@ impl ArchiveDatabase for PostgresArchive {
 
     fn reset(&self, series: Series, owner: Owner, watermark: Option<SegmentRef>) -> Call<'_, ()> {
         Box::pin(async move {
-            let reset = move |it: Transaction| it.reset(series, owner, watermark);
-            self.run(self.uploads(), Access::Write(series), reset).await?
+            let incomplete = self.with_audit(series, |it| it.incomplete_periods());
+            let reset = move |it: Transaction| it.reset(series, owner, watermark, incomplete);
+            let result = self.run(self.uploads(), Access::Write(series), reset).await?;
+            self.with_audit(series, Audit::hurry);
+            result
         })
     }
 
@@ -199,7 +254,13 @@ impl ArchiveDatabase for PostgresArchive {
 
     fn get(&self, series: Series, watermark: SegmentRef, keys: Vec<Vec<u8>>) -> Call<'_, Vec<Row>> {
         Box::pin(async move {
-            self.run(self.reads(), Access::Read, move |it| it.get(series, watermark, keys)).await?
+            let wanted = BTreeSet::from_iter(&keys).len();
+            let get = move |it: Transaction| it.get(series, watermark, keys);
+            let rows = self.run(self.reads(), Access::Read, get).await??;
+            if rows.len() < wanted {
+                self.check_complete(series, watermark).await?;
+            }
+            Ok(rows)
         })
     }
 
@@ -213,7 +274,8 @@ impl ArchiveDatabase for PostgresArchive {
     ) -> Call<'_, Vec<Row>> {
         Box::pin(async move {
             let scan = move |it: Transaction| it.scan_back(series, watermark, first, end, max);
-            self.run(self.reads(), Access::Read, scan).await?
+            let rows = self.run(self.reads(), Access::Read, scan).await??;
+            self.check_complete(series, watermark).await.map(|()| rows)
         })
     }
 }

@@ -231,6 +231,35 @@ pub(super) const DROP_PERIOD: &str = "
     SET LOCAL lock_timeout = '200ms';
     DROP TABLE hansom_archive_{class}_{period}";
 
+/// Takes a period, and returns the next one from there on that has a segment of the class.
+pub(super) const NEXT_PERIOD: &str = "
+    SELECT ARRAY[period]::text[] FROM hansom_archive_segments
+    WHERE period >= $3::bigint AND class = $2 ORDER BY period LIMIT 1";
+
+/// Counting a period takes longer than a read may.
+pub(super) const ALLOW_COUNT: &str = "SET LOCAL statement_timeout = '8s'";
+
+/// Takes a period. Replaces `{incomplete}`: the current segments that have fewer rows than they
+/// were stored with. `{rows}` is the table of the period, whose index alone gives the counts.
+pub(super) const INCOMPLETE: &str = "
+    SELECT id, number, coalesce(found, 0) AS found FROM hansom_archive_segments
+    LEFT JOIN (
+        SELECT segment, count(*) AS found FROM {rows} WHERE partition = $1 GROUP BY segment
+    ) AS counts ON segment = id
+    WHERE partition = $1 AND class = $2 AND is_current AND period = $3::bigint
+        AND records > coalesce(found, 0)";
+
+/// Stands for the table of a period if somebody has dropped it.
+pub(super) const NO_ROWS: &str = "(SELECT * FROM hansom_archive_{class} WHERE false) AS dropped";
+
+/// Returns the lowest number of an incomplete segment, or else 0.
+pub(super) const FIRST_INCOMPLETE: &str =
+    "SELECT ARRAY[coalesce(min(number), 0)]::text[] FROM ({incomplete}) AS incomplete";
+
+pub(super) const ACCEPT_INCOMPLETE: &str = "
+    UPDATE hansom_archive_segments AS segments SET records = found
+    FROM ({incomplete}) AS incomplete WHERE segments.id = incomplete.id";
+
 /// Takes a watermark, and returns the ids of the first and the last segment that a read sees.
 /// Returns no row if the watermark is missing. If the oldest segment follows another one although
 /// none has expired, that one was deleted, and the read must meet its rows.

@@ -38,7 +38,7 @@ CREATE TABLE hansom_archive_segments (
     sealed_at_ms numeric(20) NOT NULL,
     stored_at_ms numeric(20) NOT NULL,
     period bigint NOT NULL,
-    -- Only for operators, who can compare it with the rows that are there.
+    -- Leaders compare it with the rows that are there, and so notice a deleted one.
     records integer NOT NULL
 );
 -- Times need not rise with the numbers, so the search for the newest segment before a time goes

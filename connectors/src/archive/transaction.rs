@@ -73,6 +73,14 @@ pub(super) enum Marked {
     NeedsTable,
 }
 
+/// The result of counting the rows of a series in one period.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Counted {
+    pub(super) period: u64,
+    /// The lowest number of a current segment that lacks rows.
+    pub(super) first_incomplete: Option<u64>,
+}
+
 pub(super) struct Transaction {
     client: Arc<Client>,
     access: Access,
@@ -254,6 +262,35 @@ impl Transaction {
         self.query(sql::TOUCH_CURSOR, series, &[], &[]).await.map(drop)
     }
 
+    /// Runs a statement about the segments of a period that lack rows.
+    async fn query_incomplete(
+        &self,
+        statement: &str,
+        series: Series,
+        period: u64,
+    ) -> Result<Option<[u64; 1]>> {
+        let rows = if self.query(sql::FIND_PERIOD, series, &[period], &[]).await?.is_empty() {
+            sql::NO_ROWS.to_owned()
+        } else {
+            format!("hansom_archive_{{class}}_{period}")
+        };
+        let statement = statement.replace("{incomplete}", sql::INCOMPLETE).replace("{rows}", &rows);
+        self.query_numbers(&statement, series, &[period]).await
+    }
+
+    /// Counts the rows of the first period from `from` on. `None` if there is no such period.
+    pub(super) async fn count_rows(self, series: Series, from: u64) -> Result<Option<Counted>> {
+        if self.owner.is_none() {
+            return Ok(None);
+        }
+        let next = self.query_numbers(sql::NEXT_PERIOD, series, &[from]).await?;
+        let Some([period]) = next else { return Ok(None) };
+        self.client.batch_execute(sql::ALLOW_COUNT).await?;
+        let first = self.query_incomplete(sql::FIRST_INCOMPLETE, series, period).await?;
+        let [number] = first.ok_or_else(incomplete)?;
+        Ok(Some(Counted { period, first_incomplete: (number > 0).then_some(number) }))
+    }
+
     pub(super) async fn mark(self, cluster: u64, node: NodeId, fresh_ms: u64) -> Result<Marked> {
         if self.owner.is_none_or(|owner| owner.cluster != cluster) {
             return Ok(Marked::Done(None));
@@ -297,11 +334,13 @@ impl Transaction {
         Ok(())
     }
 
+    /// `incomplete` are the periods that are known to lack rows.
     pub(super) async fn reset(
         self,
         series: Series,
         owner: Owner,
         watermark: Option<SegmentRef>,
+        incomplete: Vec<u64>,
     ) -> Result<Checked<()>> {
         if self.owner != Some(owner) {
             return Ok(Ok(()));
@@ -323,6 +362,9 @@ impl Transaction {
         self.query(sql::SWITCH_CHAIN, series, &[id], &[]).await?;
         if self.accepts_loss {
             self.query(sql::CLOSE_GAPS, series, &[], &[]).await?;
+            for period in incomplete {
+                self.query_incomplete(sql::ACCEPT_INCOMPLETE, series, period).await?;
+            }
         }
         self.set_cursor(series, UploadCursor { owner, last: watermark }).await?;
         Ok(Ok(()))
