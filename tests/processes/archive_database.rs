@@ -342,6 +342,46 @@ async fn the_rows_of_a_deleted_segment_fail_their_reads_until_the_loss_is_accept
     }
 }
 
+#[tokio::test]
+async fn deleted_rows_fail_the_reads_that_may_miss_them_until_they_are_back_or_given_up() {
+    let _turn = ClusterPermit::acquire();
+    let Some(server) = Server::start() else { return };
+    let archive = client(login(&server));
+    let leader = Leader(&archive);
+    let [first, second, last] = [segment(1, 0), segment(2, 30), segment(3, 60)];
+    for (damage, left) in [
+        ("DELETE FROM hansom_archive_ride WHERE key = 'b'", 3),
+        ("TRUNCATE hansom_archive_ride_1", 2),
+        ("DROP TABLE hansom_archive_ride_1", 2),
+    ] {
+        server.query("DROP SCHEMA public CASCADE; CREATE SCHEMA public");
+        leader.adopt(Adoption::IfUnowned, None).await.unwrap();
+        leader.append(first, &[("a", "1")]).await;
+        leader.append(second, &[("b", "2"), ("c", "3")]).await;
+        leader.append(last, &[("d", "4")]).await;
+        server.query("CREATE TABLE saved AS SELECT * FROM hansom_archive_ride WHERE key = 'b'");
+        if left == 3 {
+            server.query(damage);
+            assert_eq!(archive.status(RIDES, NEVER).await, Err(MISSING));
+            server.query("INSERT INTO hansom_archive_ride TABLE saved");
+            assert_eq!(leader.read_all(last).await.map(|rows| rows.len()), Ok(4), "it is back");
+        }
+
+        server.query(damage);
+        assert_eq!(archive.status(RIDES, NEVER).await, Err(MISSING), "{damage}");
+        assert_eq!(leader.read_all(last).await, Err(MISSING), "{damage}");
+        assert_eq!(archive.get(RIDES, last, vec!["b".into()]).await, Err(MISSING), "{damage}");
+        assert_eq!(archive.get(RIDES, last, vec!["d".into()]).await, Ok(rows(&[("d", "4")])));
+        assert_eq!(leader.read_all(first).await, Ok(rows(&[("a", "1")])), "nodes have the rest");
+
+        leader.adopt(Adoption::TakeOver, Some(last)).await.unwrap();
+        assert_eq!(leader.read_all(last).await, Err(MISSING), "{damage}");
+        leader.adopt(Adoption::AcceptLoss, Some(last)).await.unwrap();
+        assert_eq!(leader.status().await.held, Some(last));
+        assert_eq!(leader.read_all(last).await.map(|rows| rows.len()), Ok(left), "{damage}");
+    }
+}
+
 /// Checks that an upload and a read both fail with a text, and without a password.
 async fn assert_refused(archive: &PostgresArchive, says: &str) {
     let write = archive.adopt(1, Adoption::TakeOver).await.unwrap_err().to_string();
@@ -361,7 +401,7 @@ async fn a_wrong_database_is_refused_and_a_restored_one_works_again() {
     leader.adopt(Adoption::IfUnowned, None).await.unwrap();
     leader.append(segment(1, 0), &[("a", "1")]).await;
 
-    server.query("CREATE USER guest PASSWORD 's3cret'");
+    server.administer("CREATE USER guest PASSWORD 's3cret'");
     let address = address(&server);
     for (address, credentials, says) in [
         (address.as_str(), "hansom:s3cret", "check `credentials`"),

@@ -12,6 +12,7 @@
 //! | It goes back further, or is lost | [`a_newer_copy_ends_a_long_rollback`], [`an_accepted_loss_leaves_the_balances`] |
 //! | Somebody changes or deletes rows | [`changed_and_deleted_rows_are_noticed`] |
 //! | Somebody reads it | [`a_dump_shows_nothing_personal`] |
+//! | It is behind PgBouncer, and fails over | [`a_copy_of_the_cluster_only_reads_the_archive_until_it_adopts_it`] |
 //! | A restore is rehearsed | [`a_rehearsal_leaves_the_database_unchanged`] |
 //! | The cluster is restored from a backup | [`a_restored_cluster_uploads_after_adopt`] |
 
@@ -334,10 +335,14 @@ async fn an_accepted_loss_leaves_the_balances(
 async fn a_copy_of_the_cluster_only_reads_the_archive_until_it_adopts_it() {
     let permit = ClusterPermit::acquire();
     let Some(database) = Database::start() else { return };
+    // Neither a pooler nor a failover may look like a second database, which would stop evictions.
+    let Some(pooler) = database.server.start_pooler() else { return };
+    database.configure(&pooler.port, PASSWORD);
     let emulator = Emulator::start(&[]).await;
     let mut live = Firm::start(permit, &database, &emulator).await;
     let ride = upload_a_ride(&mut live).await;
     a_dump_shows_nothing_personal(&live, &database, &ride).await;
+    database.server.fail_over();
     let (old, newer) = evict(&mut live, ride).await;
 
     let (mut copy, own) = a_rehearsal_leaves_the_database_unchanged(&live, &database, &old).await;

@@ -1,6 +1,6 @@
 //! The archive's connections to a real PostgreSQL, with a role that is no superuser.
 
-use crate::support::postgres::{PASSWORD, Server};
+use crate::support::postgres::{ADMIN, PASSWORD, Server};
 use crate::support::test_lock::ClusterPermit;
 use connectors::archive::PostgresArchive;
 use connectors::secret::Secret;
@@ -30,7 +30,7 @@ impl Database {
         let server = Server::start()?;
         let database = Self { server, clock: Arc::new(ManualClock::at_ms(0)), _turn: turn };
         let admin = format!("CREATE ROLE admin LOGIN CREATEROLE CREATEDB PASSWORD '{PASSWORD}'");
-        database.execute("hansom", "postgres", &admin);
+        database.server.administer(&admin);
         for statement in [
             format!("CREATE ROLE archiver LOGIN PASSWORD '{PASSWORD}'").as_str(),
             "GRANT archiver TO CURRENT_USER",
@@ -73,9 +73,15 @@ impl Database {
 
     /// Returns a column of `pg_stat_activity`, with a line for each connection of a client.
     fn backends(&self, column: &str) -> String {
-        self.server.query(&format!(
+        self.query(&format!(
             "SELECT {column} FROM pg_stat_activity WHERE application_name = 'hansom'"
         ))
+    }
+
+    /// Returns the result of a query by the superuser. Empty if it fails.
+    fn query(&self, sql: &str) -> String {
+        let output = self.psql(ADMIN, "archive").args(["-At", "-c", sql]).output().unwrap();
+        String::from_utf8(output.stdout).unwrap().trim().to_owned()
     }
 }
 
@@ -130,7 +136,7 @@ async fn a_database_that_allows_no_writes_serves_reads() {
 #[tokio::test]
 async fn a_commit_that_waits_for_a_standby_is_cancelled_at_its_timeout() {
     let Some(database) = Database::start() else { return };
-    database.execute("hansom", "postgres", "ALTER SYSTEM SET synchronous_standby_names = 'down'");
+    database.server.administer("ALTER SYSTEM SET synchronous_standby_names = 'down'");
     database.server.run("pg_ctl restart -D data -l log");
     let archive = database.client();
     let time_out = async {
@@ -148,15 +154,15 @@ async fn a_commit_that_waits_for_a_standby_is_cancelled_at_its_timeout() {
 async fn nothing_may_be_evicted_while_a_synchronous_standby_is_down() {
     let Some(database) = Database::start() else { return };
     let (segment, _) = upload_one_segment(&database.client()).await;
-    database.execute("hansom", "postgres", "ALTER SYSTEM SET synchronous_standby_names = 'down'");
+    database.server.administer("ALTER SYSTEM SET synchronous_standby_names = 'down'");
     database.server.run("pg_ctl restart -D data -l log");
     let archive = database.client();
     let mut status = archive.status(RIDES, WallMs(1));
     tokio::select! {
         status = &mut status => panic!("{status:?} without the standby"),
-        () = until("a commit waits", async || database.backends("wait_event") == "SyncRep") => {}
+        () = until("a commit waits", async || database.backends("bool_or(wait_event = 'SyncRep')") == "t") => {}
     }
-    database.execute("hansom", "postgres", "ALTER SYSTEM RESET synchronous_standby_names");
+    database.server.administer("ALTER SYSTEM RESET synchronous_standby_names");
     database.server.run("pg_ctl reload -D data");
     assert_eq!(status.await.unwrap().held, Some(segment));
 }
@@ -201,7 +207,7 @@ async fn a_database_that_publishes_all_tables_can_be_adopted() {
                    AND relreplident = 'd' \
                    AND oid NOT IN (SELECT indrelid FROM pg_index WHERE indisprimary)";
     archive.adopt(1, Adoption::IfUnowned).await.unwrap();
-    assert_eq!(database.server.query_in("archive", &format!("SELECT ARRAY({keyless})")), "{}");
+    assert_eq!(database.query(&format!("SELECT ARRAY({keyless})")), "{}");
 
     // Release 0.3.0 has left the default. A dump delays the repair, but not an adoption.
     database.execute("archiver", "archive", "ALTER TABLE hansom_archive REPLICA IDENTITY DEFAULT");
@@ -209,15 +215,14 @@ async fn a_database_that_publishes_all_tables_can_be_adopted() {
     let mut input = dump.stdin.take().unwrap();
     writeln!(input, "BEGIN; LOCK TABLE hansom_archive IN ACCESS SHARE MODE;").unwrap();
     let locks = "SELECT count(*) FROM pg_locks WHERE relation = 'hansom_archive'::regclass";
-    until("the dump has its lock", async || database.server.query_in("archive", locks) == "1")
-        .await;
+    until("the dump has its lock", async || database.query(locks) == "1").await;
     archive.adopt(2, Adoption::TakeOver).await.unwrap();
     drop(input);
     assert!(dump.wait().unwrap().success());
-    assert_eq!(database.server.query_in("archive", keyless), "hansom_archive");
+    assert_eq!(database.query(keyless), "hansom_archive");
 
-    database.execute("hansom", "archive", publish);
+    database.execute(ADMIN, "archive", publish);
     archive.adopt(3, Adoption::TakeOver).await.unwrap();
     let row = "SELECT schema_version, owner, adoption FROM hansom_archive";
-    assert_eq!(database.server.query_in("archive", row), "1|3|3");
+    assert_eq!(database.query(row), "1|3|3");
 }

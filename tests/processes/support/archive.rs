@@ -66,7 +66,7 @@ impl Database {
         let server = Server::start()?;
         let [table, credentials] = [(); 2].map(|()| NamedTempFile::new().unwrap());
         let database = Self { server, table, credentials };
-        database.administer("CREATE DATABASE archive");
+        database.server.administer("CREATE DATABASE archive OWNER hansom");
         database.configure(&database.server.port, PASSWORD);
         Some(database)
     }
@@ -96,10 +96,6 @@ impl Database {
     pub(crate) fn execute(&self, sql: &str) -> String {
         let mut psql = self.server.client("psql");
         output_of(psql.args(["-XAt", "-d", "archive", "-c", sql])).trim().to_owned()
-    }
-
-    fn administer(&self, sql: &str) {
-        output_of(self.server.client("psql").args(["-X", "-d", "postgres", "-c", sql]));
     }
 
     pub(crate) fn stop(&self) {
@@ -143,12 +139,12 @@ impl Database {
     /// Replaces the database with a backup, or else with an empty one.
     pub(crate) fn replace(&self, backup: Option<&Backup>) {
         // Under its final name, the nodes would create their tables during the restore.
-        self.administer("CREATE DATABASE restored");
+        self.server.administer("CREATE DATABASE restored OWNER hansom");
         if let Some(Backup(file)) = backup {
             output_of(self.server.client("pg_restore").args(["-d", "restored"]).arg(file.path()));
         }
-        self.administer("DROP DATABASE archive WITH (FORCE)");
-        self.administer("ALTER DATABASE restored RENAME TO archive");
+        self.server.administer("DROP DATABASE archive WITH (FORCE)");
+        self.server.administer("ALTER DATABASE restored RENAME TO archive");
     }
 }
 

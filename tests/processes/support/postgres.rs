@@ -1,6 +1,7 @@
 //! A private server of Debian's PostgreSQL.
 
 use crate::support::skip::{self, skip};
+use sim_processes::nodes::process::KillOnDrop;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -10,11 +11,21 @@ use testkit::{free_address, note_seen};
 
 pub(crate) const PASSWORD: &str = "elephant";
 
-/// A server that only accepts encrypted connections.
+/// The superuser, for what an administrator does.
+pub(crate) const ADMIN: &str = "postgres";
+
+/// A server that only accepts encrypted connections. Its role `hansom` is no superuser, and owns
+/// only the database `postgres`.
 pub(crate) struct Server {
     /// The folder of its programs.
     programs: PathBuf,
     pub(crate) directory: TempDir,
+    pub(crate) port: String,
+}
+
+/// PgBouncer. It may need a moment until it listens.
+pub(crate) struct Pooler {
+    _process: KillOnDrop,
     pub(crate) port: String,
 }
 
@@ -44,7 +55,7 @@ impl Server {
         };
         write("password", PASSWORD);
         server.run(
-            "initdb -D data -U hansom --pwfile=password -A scram-sha-256 -E UTF8 --no-locale -N",
+            "initdb -D data -U postgres --pwfile=password -A scram-sha-256 -E UTF8 --no-locale -N",
         );
         // The certificate must also be valid for nodes whose clocks are months ahead.
         server.run(
@@ -53,7 +64,7 @@ impl Server {
              -addext basicConstraints=critical,CA:FALSE \
              -keyout data/server.key -out data/server.crt",
         );
-        write("data/pg_hba.conf", "hostssl all all 127.0.0.1/32 scram-sha-256\n");
+        write("data/pg_hba.conf", "hostssl all,replication all 127.0.0.1/32 scram-sha-256\n");
         let settings = format!(
             "port = {}\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\nssl = on\n\
              fsync = off\n",
@@ -61,7 +72,52 @@ impl Server {
         );
         write("data/postgresql.auto.conf", &settings);
         server.run("pg_ctl start -D data -l log");
+        server.administer(&format!(
+            "CREATE ROLE hansom LOGIN PASSWORD '{PASSWORD}'; ALTER DATABASE postgres OWNER TO hansom"
+        ));
         Some(server)
+    }
+
+    /// Runs a statement as the superuser. It must succeed.
+    pub(crate) fn administer(&self, sql: &str) {
+        let mut psql = self.client("psql");
+        let output = psql.args(["-X", "-U", ADMIN, "-d", "postgres", "-c", sql]).output().unwrap();
+        assert!(output.status.success(), "{sql}: {output:?}");
+    }
+
+    /// Replaces the server by a standby that was copied from it, and promoted. That one has no
+    /// unlogged rows, and another timeline.
+    pub(crate) fn fail_over(&self) {
+        let source = format!("postgresql://{ADMIN}:{PASSWORD}@127.0.0.1:{}", self.port);
+        self.run(&format!("pg_basebackup -d {source} -D standby -R -N -c fast"));
+        self.run("pg_ctl stop -D data -m immediate");
+        self.run("rm -r data");
+        self.run("mv standby data");
+        self.run("pg_ctl start -D data -l log");
+        self.run("pg_ctl promote -D data");
+    }
+
+    /// Starts PgBouncer before this server, in transaction mode. All clients share two connections.
+    /// `None` if this machine has no PgBouncer.
+    pub(crate) fn start_pooler(&self) -> Option<Pooler> {
+        if !skip::has("/usr/sbin/pgbouncer", skip::PGBOUNCER) {
+            return None;
+        }
+        let address = free_address();
+        let settings = format!(
+            "[databases]\n* = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+             listen_port = {}\nunix_socket_dir =\npool_mode = transaction\ndefault_pool_size = 2\n\
+             auth_type = scram-sha-256\nauth_file = users\nserver_login_retry = 1\n\
+             server_tls_sslmode = require\nclient_tls_sslmode = require\n\
+             client_tls_key_file = data/server.key\nclient_tls_cert_file = data/server.crt\n",
+            self.port,
+            address.port()
+        );
+        let folder = self.directory.path();
+        fs::write(folder.join("pooler.ini"), settings).unwrap();
+        fs::write(folder.join("users"), format!("\"hansom\" \"{PASSWORD}\"\n")).unwrap();
+        let process = KillOnDrop(self.command("/usr/sbin/pgbouncer pooler.ini").spawn().unwrap());
+        Some(Pooler { _process: process, port: address.port().to_string() })
     }
 
     /// Returns a command in the directory of the server. PostgreSQL does not run as root.
@@ -72,6 +128,8 @@ impl Server {
         }
         command.args(line.split(' ')).current_dir(&self.directory);
         command.env("PATH", format!("{}:/usr/bin:/bin", self.programs.display()));
+        // Clients look for certificates there, and fail if they may not.
+        command.env("HOME", self.directory.path());
         command.stdout(Stdio::null()).stderr(Stdio::null());
         command
     }
