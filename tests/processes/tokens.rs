@@ -1,7 +1,7 @@
 //! Clients with tokens. Each can do only what its role allows, at any node.
 
 use crate::support::commands::run;
-use crate::support::nodes::{Cluster, hansom};
+use crate::support::nodes::{Cluster, hansom, number};
 use crate::support::test_lock::ClusterPermit;
 use crate::support::tokens::{Issuer, authorization, cluster, cluster_with};
 use futures_util::future::join_all;
@@ -452,24 +452,39 @@ async fn a_port_without_tls_stops_a_new_cluster_but_not_one_that_exists() {
     assert!(cluster.read_log(1).contains("--tls-cert, so tokens reach"));
 }
 
+async fn leader_of_group_0(cluster: &Cluster, node: u64) -> Option<u64> {
+    let view = cluster.get(node, "/v1/cluster/partitions").await.json;
+    number(&view["partitions"].as_array()?.iter().find(|it| it["group"] == 0)?["leader"])
+}
+
 #[tokio::test]
-async fn a_node_that_is_cut_off_shows_staff_nothing_from_its_own_replicas() {
+async fn staff_work_through_an_election_but_read_no_replica_of_a_node_that_is_cut_off() {
     let issuer = Issuer::new();
     let mut cluster = cluster(&issuer).await;
-    let ada = cluster.at(1).rider("ada").await;
+    cluster.wait_until_balanced().await;
+    let old = leader_of_group_0(&cluster, 1).await.unwrap();
+    let (node, other) = (old % 3 + 1, (old + 1) % 3 + 1);
+    let ada = cluster.at(node).rider("ada").await;
     let [support, rider] = [("support", "eve"), ("rider", ada.as_str())]
-        .map(|(role, subject)| cluster.at(1).with_token(&issuer.token(role, Some(subject))));
+        .map(|(role, subject)| cluster.at(node).with_token(&issuer.token(role, Some(subject))));
     let (read, live) = (format!("GET /v1/riders/{ada}?stale_ok=true"), "GET /v1/live?layers=nodes");
     let is_local =
         async || !support.request(&read).send().await.header("x-hansom-stale").is_empty();
     testkit::until("the replica has the rider", is_local).await;
 
-    (2..=3).for_each(|node| cluster.kill(node));
+    cluster.kill(old);
+    testkit::until("group 0 has another leader", async || {
+        assert_eq!(support.request("GET /v1/vehicles").status().await, 200);
+        leader_of_group_0(&cluster, node).await.is_some_and(|new| new != old)
+    })
+    .await;
+
+    cluster.kill(other);
     let is_refused = async || support.request(live).status().await == 503;
     testkit::until("the node doubts its revocations", is_refused).await;
     assert_eq!(support.request(&read).status().await, 503);
     assert_eq!(rider.request(&read).status().await, 200);
-    let mut of_operator = cluster.request(1, live).stream().await;
+    let mut of_operator = cluster.request(node, live).stream().await;
     let mut events = Vec::new();
     while !String::from_utf8_lossy(&events).contains("event: nodes") {
         events.extend(of_operator.chunk().await.unwrap().expect("the stream stays open"));
