@@ -1,18 +1,22 @@
 //! The cursors of sinks: how far each system outside the cluster has received the events of a
 //! partition. The leader moves a cursor after the sink has acknowledged.
 
+use proto::Tenant;
 use proto::record::events::event::Mark;
-use proto::record::events::sink::{CursorMove, Cursors, SINKS_MAX};
+use proto::record::events::sink::{CursorMove, Cursors, SINKS_MAX, TENANT_MAIL};
 
 /// Moves a cursor if it is where the sender expects it, and no operator has moved it since.
 /// Otherwise the sender continues from the stored cursor. Beyond [`SINKS_MAX`] no cursor is
-/// created.
+/// created, except for the mail server of a tenant.
 pub fn step(cursors: &mut Cursors, step: CursorMove) {
     let CursorMove { sink, from, to } = step;
     let known = cursors.sinks.get(&sink);
     let is_expected = known.map(|cursor| cursor.position) == from;
     let is_rewound = known.is_some_and(|cursor| cursor.rewinds > to.rewinds);
-    let has_room = known.is_some() || cursors.sinks.len() < SINKS_MAX;
+    let is_of_tenant = sink.starts_with(TENANT_MAIL);
+    let alike = cursors.sinks.keys().filter(|it| it.starts_with(TENANT_MAIL) == is_of_tenant);
+    let max = if is_of_tenant { Tenant::COUNT.into() } else { SINKS_MAX };
+    let has_room = known.is_some() || alike.count() < max;
     if is_expected && !is_rewound && has_room {
         cursors.sinks.insert(sink, to);
     }
@@ -83,6 +87,7 @@ mod tests {
             let created = moved(&mut cursors, &format!("sink-{n}"), None, 1).is_some();
             assert_eq!(created, n < SINKS_MAX);
         }
+        assert_eq!(moved(&mut cursors, "mail.birch", None, 1), Some(1), "tenants have their own");
         assert_eq!(moved(&mut cursors, "sink-0", Some(1), 2), Some(2), "the others still move");
     }
 }

@@ -222,6 +222,13 @@ impl Channels {
         self.adapters.load().of(tenant, service).has(service)
     }
 
+    /// Returns the names of the tenants that have a mail server of their own.
+    pub fn tenants_with_mail(&self) -> Vec<String> {
+        let adapters = self.adapters.load();
+        let own = adapters.tenants.iter().filter(|(_, own)| own.has(Service::Mail));
+        own.map(|(name, _)| name.clone()).collect()
+    }
+
     /// Returns true if the platform or any tenant has this service.
     pub fn has_for_any(&self, service: Service) -> bool {
         self.adapters.load().has_for_any(service)

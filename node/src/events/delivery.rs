@@ -6,7 +6,7 @@ use arc_swap::ArcSwap;
 use connectors::events::{ConfiguredSink, SinkError};
 use domain::policy::tenants::Tenants;
 use domain::seeded_bugs::{SeededBug, SeededBugs};
-use ledger::Refused;
+use ledger::{Refused, Replicated};
 use parking_lot::Mutex;
 use proto::record::events::sink::SinkCursor;
 use proto::units::Clock;
@@ -36,9 +36,10 @@ const CHECKPOINT_AFTER_EVENTS: u64 = 1_024;
 const WARN_INTERVAL_MS: u64 = 60_000;
 
 /// What all deliveries of a node share.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct DeliveryDeps {
     pub(crate) feed: Feed,
+    pub(crate) ledger: Replicated,
     pub(crate) tenants: Arc<ArcSwap<Tenants>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Arc<Metrics>,

@@ -80,6 +80,7 @@ impl Outbox {
         let deps = DeliveryDeps {
             tenants: Arc::clone(&self.tenants),
             feed: Feed::new(partitions),
+            ledger: self.ledger.clone(),
             clock,
             metrics,
             seeded_bugs: self.seeded_bugs,

@@ -2,14 +2,15 @@
 
 use super::delivery::{Delivery, DeliveryDeps, Progress, SinkLimiter};
 use super::feed::{mark, predecessors};
-use connectors::events::{ConfiguredSink, Start};
+use connectors::events::{ConfiguredSink, MAIL, Start};
 use domain::machine::system;
 use ledger::{Refused, restart_on_panic};
 use proto::codec::{self, CodecError};
+use proto::machine::Level;
 use proto::record::Key;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::Mark;
-use proto::record::events::sink::{CursorMove, Cursors, SINKS_MAX, SinkCursor};
+use proto::record::events::sink::{CursorMove, Cursors, SINKS_MAX, SinkCursor, TENANT_MAIL};
 use proto::{GroupId, Slot, WallMs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,6 +47,13 @@ struct RunningDelivery {
 fn is_own_cursor(cursor: &SinkCursor, last: &SinkCursor, proposed: Option<Mark>) -> bool {
     let is_own_position = cursor.position == last.position || Some(cursor.position) == proposed;
     is_own_position && cursor.rewinds == last.rewinds
+}
+
+/// Returns false for the sink of a tenant's mail server while nodes of the previous release may
+/// lead, which would not move its cursor.
+fn may_run(deps: &DeliveryDeps, target: &ConfiguredSink) -> bool {
+    !target.name.starts_with(TENANT_MAIL)
+        || deps.ledger.watch_cluster_info().borrow().cluster.level >= Level::FOURTH
 }
 
 /// The deliveries of one partition.
@@ -119,8 +127,11 @@ impl Partition {
     /// Logs the sinks whose cursors were not created, because the partition has no room for them.
     fn warn_of_missing(&self, stored: &Cursors) {
         let now = self.deps.clock.mono();
-        for (ConfiguredSink { name, .. }, limiter) in &self.targets {
-            if !stored.sinks.contains_key(name) && limiter.should_log_failure(now) {
+        for (target @ ConfiguredSink { name, .. }, limiter) in &self.targets {
+            if !stored.sinks.contains_key(name)
+                && may_run(&self.deps, target)
+                && limiter.should_log_failure(now)
+            {
                 tracing::warn!(
                     sink = name,
                     "event sink not started: the limit of {SINKS_MAX} sinks is reached; remove an \
@@ -133,14 +144,18 @@ impl Partition {
     fn cursor_updates(&mut self, stored: &Cursors) -> Result<Vec<CursorMove>, CheckpointError> {
         let ledger = self.deps.feed.partitions().ledger();
         let mut moves = Vec::new();
-        for (target, _) in &self.targets {
+        for (target, _) in self.targets.iter().filter(|(it, _)| may_run(&self.deps, it)) {
             let sink = target.name.clone();
             let Some(running) = self.running.get_mut(&target.name) else {
                 if !stored.sinks.contains_key(&target.name) {
-                    let position = match target.start {
-                        Start::Now => mark(ledger.newest(self.group)?),
+                    // The platform's sink skips a tenant's mails from now on, also those that
+                    // it has not reached yet.
+                    let shared = stored.sinks.get(MAIL).filter(|_| sink.starts_with(TENANT_MAIL));
+                    let position = match (shared, target.start) {
+                        (Some(shared), _) => shared.position,
+                        (None, Start::Now) => mark(ledger.newest(self.group)?),
                         // Events that were dropped before are not lost for a new sink.
-                        Start::Oldest => mark(ledger.event_before(self.group, WallMs(0))?),
+                        (None, Start::Oldest) => mark(ledger.event_before(self.group, WallMs(0))?),
                     };
                     let last = predecessors(position);
                     let to = SinkCursor { position, last, dead: Vec::new(), rewinds: 0 };

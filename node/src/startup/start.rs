@@ -274,8 +274,9 @@ fn assemble(
     let _set_before = firm.documents.set(documents.clone());
     providers.attach_tenants(Arc::clone(&documents.current().tenants));
     if config.settings.may_have_table("channels") {
-        let receipts = Receipts::target(Arc::clone(&notifier));
-        sinks.attach_receipts(receipts, Arc::clone(channels));
+        let notifier = Arc::clone(&notifier);
+        let receipts = move |tenant| Receipts::target(Arc::clone(&notifier), tenant);
+        sinks.attach_receipts(Box::new(receipts), Arc::clone(channels));
     }
     let outbox = {
         let sinks = Arc::clone(sinks);

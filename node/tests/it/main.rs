@@ -46,6 +46,7 @@ mod prices;
 mod promises;
 mod quotas;
 mod readers;
+mod receipts;
 mod records;
 mod repeats;
 mod reports;

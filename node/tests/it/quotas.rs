@@ -16,13 +16,13 @@ impl Firm {
         firm
     }
 
-    fn user_in(&self, tenant: &str, role: &str, subject: &str) -> Client {
+    pub(crate) fn user_in(&self, tenant: &str, role: &str, subject: &str) -> Client {
         let exp = self.now_ms() / 1_000 + 3_600;
         let claims = json!({ "tenant": tenant, "role": role, "sub": subject, "exp": exp });
         self.node.with_token(&self.keys.sign(claims))
     }
 
-    fn platform_operator(&self) -> Client {
+    pub(crate) fn platform_operator(&self) -> Client {
         self.user_in("*", "operator", "root")
     }
 

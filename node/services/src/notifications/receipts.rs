@@ -3,11 +3,14 @@
 //! the log keeps events. After the death of a node, the mails of its last seconds come again, with
 //! the same `Message-ID`.
 //!
+//! A tenant's own server has a sink of its own, so its mails wait for it as long, and delay nobody
+//! else's.
+//!
 //! # Not done
 //!
 //! The mails of a partition follow one another. One that the server never takes delays the others
 //! by some 20 minutes, or by days if the node sends no mail of another partition meanwhile. While
-//! other mails flow, each holder can cause that once a day, and again after each of their mails
+//! other mails flow, each recipient can cause that once a day, and again after each of their mails
 //! that was taken.
 
 use super::{KILL_SWITCH, Notifier, OutgoingNotification};
@@ -19,9 +22,11 @@ use http_server::problem;
 use ledger::{BoxFuture, Cursor, Ledger as _};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::quota::Holder;
 use proto::record::events::event::Event;
-use proto::{EventId, GroupId, MonoMs, Scope, codec};
+use proto::record::events::sink::TENANT_MAIL;
+use proto::{EventId, GroupId, MonoMs, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,23 +54,36 @@ const NO_WAIT_MS: u64 = 24 * 60 * 60_000;
 /// The status of a mail without a response: a local error of the server (RFC 5321).
 const NO_RESPONSE: u16 = 451;
 
-/// The sink of receipts.
+/// The sink of the receipts that one mail server takes.
 pub struct Receipts {
     notifier: Arc<Notifier>,
+    /// `None` for the platform's server.
+    tenant: Option<String>,
     waiting: Mutex<DeferredMails>,
 }
 
 impl Receipts {
-    /// Returns the sink. It gets the events from its first start on.
-    pub fn target(notifier: Arc<Notifier>) -> ConfiguredSink {
+    /// Returns the sink of the platform's server, or of a tenant's own.
+    pub fn target(notifier: Arc<Notifier>, tenant: Option<String>) -> ConfiguredSink {
         ConfiguredSink {
-            name: MAIL.to_owned(),
+            name: tenant.as_ref().map_or(MAIL.to_owned(), |name| format!("{TENANT_MAIL}{name}")),
             topics: RECEIPT_TOPICS.map(str::to_owned).into(),
             start: Start::Now,
-            tenant: None,
+            tenant: tenant.clone(),
             locations: None,
-            sink: Arc::new(Self { notifier, waiting: Mutex::default() }),
+            sink: Arc::new(Self { notifier, tenant, waiting: Mutex::default() }),
         }
+    }
+
+    /// Returns true if this sink sends the mails of a tenant. Nodes of the previous release have
+    /// only the platform's sink, so that one sends all until they are gone.
+    fn serves(&self, tenant: Option<&String>) -> bool {
+        if self.tenant.is_some() {
+            return self.tenant.as_ref() == tenant;
+        }
+        let Notifier { ledger, channels, .. } = &*self.notifier;
+        ledger.watch_cluster_info().borrow().cluster.level < Level::FOURTH
+            || tenant.is_none_or(|name| !channels.tenants_with_mail().contains(name))
     }
 
     /// Sends the mail of an event. Most events have none.
@@ -80,20 +98,20 @@ impl Receipts {
         for OutgoingNotification { key, notification, .. } in
             notifier.mails(event).await.map_err(read_error)?
         {
+            if !self.serves(notification.tenant.as_ref()) {
+                continue;
+            }
             let sent = notifier.channels.receipt(&key, &notification).await;
             let now = notifier.clock.mono();
-            let holders = MailHolders {
-                recipient: if let Budget::Rides(party) = notification.budget {
-                    Some(Holder::person(party))
-                } else {
-                    None
-                },
-                tenant: notification.tenant.as_deref().map(|name| Holder::named(Scope::All, name)),
+            let recipient = if let Budget::Rides(party) = notification.budget {
+                Some(Holder::person(party))
+            } else {
+                None
             };
             match sent {
-                Ok(()) => self.waiting.lock().on_accepted(event, holders, now),
+                Ok(()) => self.waiting.lock().on_accepted(event, recipient, now),
                 Err(smtp_error) => {
-                    return Err(self.waiting.lock().classify(event, holders, smtp_error, now));
+                    return Err(self.waiting.lock().classify(event, recipient, smtp_error, now));
                 }
             }
         }
@@ -158,14 +176,6 @@ fn read_error(refusal: Refusal) -> SinkError {
     }
 }
 
-/// Whom it counts against if a mail delays those behind it: the recipient if their mailbox is the
-/// cause, or else the tenant, which may have a server of its own.
-#[derive(Debug, Clone, Copy, Default)]
-struct MailHolders {
-    recipient: Option<Holder>,
-    tenant: Option<Holder>,
-}
-
 /// The mails that the server has not taken. They tell a server that is down from one that does not
 /// want a single mail.
 #[derive(Debug, Default)]
@@ -179,9 +189,9 @@ struct DeferredMails {
 }
 
 impl DeferredMails {
-    fn on_accepted(&mut self, event: EventId, holders: MailHolders, now: MonoMs) {
-        for holder in holders.recipient.iter().chain(&holders.tenant) {
-            self.given_up_at.remove(holder);
+    fn on_accepted(&mut self, event: EventId, holder: Option<Holder>, now: MonoMs) {
+        if let Some(holder) = holder {
+            self.given_up_at.remove(&holder);
         }
         self.since.remove(&event.partition);
         self.last_accepted_at = Some(now);
@@ -192,7 +202,7 @@ impl DeferredMails {
     fn classify(
         &mut self,
         event: EventId,
-        holders: MailHolders,
+        holder: Option<Holder>,
         smtp_error: SmtpError,
         now: MonoMs,
     ) -> SinkError {
@@ -202,13 +212,8 @@ impl DeferredMails {
         }
         let since = first.1;
         let takes_others = self.last_accepted_at.is_some_and(|at| at > since);
-        // In an outage of all servers, every mail waits.
+        // In an outage, every mail waits.
         let is_mail_flowing = self.last_accepted_at.is_some_and(|at| now.since(at) < WAIT_MAX_MS);
-        let holder = if matches!(smtp_error, SmtpError::Outage(Some(450..=452))) {
-            holders.recipient
-        } else {
-            holders.tenant
-        };
         self.given_up_at.retain(|_, at| now.since(*at) < NO_WAIT_MS);
         match smtp_error {
             SmtpError::Undeliverable(status) => SinkError::Rejected(status),
@@ -244,12 +249,7 @@ mod tests {
         status: Option<u16>,
         m: u64,
     ) -> Option<u16> {
-        match waiting.classify(
-            event,
-            MailHolders::default(),
-            SmtpError::Outage(status),
-            MonoMs(m * MINUTE_MS),
-        ) {
+        match waiting.classify(event, None, SmtpError::Outage(status), MonoMs(m * MINUTE_MS)) {
             SinkError::Rejected(status) => Some(status),
             SinkError::Failed(_) => None,
         }
@@ -258,14 +258,14 @@ mod tests {
     #[test]
     fn a_mail_waits_for_a_server_that_is_down_and_for_a_password() {
         let mut waiting = DeferredMails::default();
-        waiting.on_accepted(event(1, 1), MailHolders::default(), MonoMs(0));
+        waiting.on_accepted(event(1, 1), None, MonoMs(0));
         for minute in 1..3 * 24 * 60 {
             for status in [None, Some(421), Some(451), Some(535), Some(550)] {
                 assert_eq!(refused(&mut waiting, event(1, 2), status, minute), None);
             }
         }
         let (no_mailbox, now) = (SmtpError::Undeliverable(550), MonoMs(5_000 * MINUTE_MS));
-        let error = waiting.classify(event(1, 2), MailHolders::default(), no_mailbox, now);
+        let error = waiting.classify(event(1, 2), None, no_mailbox, now);
         assert_eq!(error, SinkError::Rejected(550));
     }
 
@@ -273,7 +273,7 @@ mod tests {
     fn a_mail_that_the_server_never_takes_gives_way_to_others() {
         let mut waiting = DeferredMails::default();
         assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 1), None);
-        waiting.on_accepted(event(2, 9), MailHolders::default(), MonoMs(2 * MINUTE_MS));
+        waiting.on_accepted(event(2, 9), None, MonoMs(2 * MINUTE_MS));
         assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 15), None, "it may be early");
         assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 16), Some(450));
         assert_eq!(refused(&mut waiting, event(1, 2), None, 17), Some(451));
@@ -281,11 +281,8 @@ mod tests {
     }
 
     #[test]
-    fn a_mailbox_or_a_tenant_delays_the_mails_of_others_only_once() {
-        let of = |name| {
-            let holder = Some(Holder::named(Scope::All, name));
-            MailHolders { recipient: holder, tenant: holder }
-        };
+    fn a_mailbox_delays_the_mails_of_others_only_once() {
+        let of = |name| Some(Holder::named(proto::Scope::All, name));
         for status in [Some(450), None] {
             let mut mails = DeferredMails::default();
             mails.on_accepted(event(2, 1), of("ada"), MonoMs(1));

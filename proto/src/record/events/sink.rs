@@ -7,12 +7,15 @@ use std::collections::BTreeMap;
 
 /// Maximum number of sinks of a cluster, including those that were removed from the configuration.
 pub const SINKS_MAX: usize = 16;
+/// Begins the name of the sink for a tenant's own mail server, which does not count against
+/// [`SINKS_MAX`]. No other sink has a dot in its name. Needs feature level 4.
+pub const TENANT_MAIL: &str = "mail.";
 /// The longest name of a sink, in bytes.
 pub const NAME_MAX: usize = 32;
 /// Maximum number of dead letters that a cursor remembers. A later one replaces the oldest.
 pub const DEAD_LETTERS_MAX: usize = 16;
 
-/// The cursors of a partition's sinks, by name of the sink, at most [`SINKS_MAX`].
+/// The cursors of a partition's sinks, by name of the sink.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursors {
     pub sinks: BTreeMap<String, SinkCursor>,
