@@ -25,6 +25,20 @@ const KEPT_MS = 5_000;
  * @property {number} heard when the car was in an event
  */
 
+/**
+ * Returns a car that has not moved yet.
+ * @param {string} id
+ * @param {string} state
+ * @param {Point} at
+ * @param {Point | null} to
+ * @param {number} now
+ * @returns {Track}
+ */
+export function standing(id, state, at, to, now) {
+    const heading = to ? direction(at, to) : 0;
+    return { id, state, ...at, from: at, goal: at, since: now, step: STEP_MIN_MS, heading, to, heard: now };
+}
+
 export class Tracks {
     /** @type {Map<string, Track>} */
     cars = new Map();
@@ -40,19 +54,7 @@ export class Tracks {
             const state = event.state[n] ?? 'F';
             const car = this.cars.get(id);
             if (!car) {
-                const heading = to ? direction(goal, to) : 0;
-                this.cars.set(id, {
-                    id,
-                    state,
-                    ...goal,
-                    from: goal,
-                    goal,
-                    since: now,
-                    step: STEP_MIN_MS,
-                    heading,
-                    to,
-                    heard: now,
-                });
+                this.cars.set(id, standing(id, state, goal, to, now));
                 continue;
             }
             // The numbers of another box round the same place differently.

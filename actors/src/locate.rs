@@ -5,9 +5,12 @@ use crate::ITEMS_PER_REQUEST_MAX;
 use futures_util::future::join_all;
 use ledger::Partitions;
 use membership::Membership;
-use proto::rpc::{Context, GetDriverCells, GetPositions, LastPosition, Router, Rpc};
+use proto::rpc::{Context, GetDriverCells, GetLastKnown, GetPositions, LastPosition, Router, Rpc};
 use proto::{DriverId, NodeId};
 use std::collections::BTreeMap;
+
+/// The most drivers of one [`DriverLocator::last_known`]. The desk shows 500 jobs.
+pub(crate) const LAST_KNOWN_MAX: usize = 1_024;
 
 /// What is needed to find drivers.
 pub struct DriverLocator<'a> {
@@ -64,6 +67,23 @@ impl DriverLocator<'_> {
             }
         }
         positions
+    }
+
+    /// Returns where drivers were last whom [`Self::locate`] omits, however long ago that was. It
+    /// asks every node, so it is only for staff and emergencies. A node of the previous release
+    /// refuses, and so counts as knowing none.
+    pub async fn last_known(&self, drivers: Vec<DriverId>) -> BTreeMap<DriverId, LastPosition> {
+        if drivers.is_empty() {
+            return BTreeMap::new();
+        }
+        let view = self.membership.view();
+        let nodes = view.members().iter().map(|member| member.id);
+        let requests =
+            nodes.map(|node| self.request(GetLastKnown { node, drivers: drivers.clone() }));
+        let mut found = Vec::from_iter(join_all(requests).await.into_iter().flatten().flatten());
+        // Of the positions of one driver, the map keeps the last.
+        found.sort_by_key(|position| position.pinged_at);
+        found.into_iter().map(|position| (position.driver, position)).collect()
     }
 
     async fn request<A: Rpc>(&self, request: A) -> Option<A::Response> {

@@ -1,7 +1,8 @@
-// The map of the desk: all cars, the jobs without one, and the way of the chosen job or of the form.
+// The map of the desk: all cars, also silent ones with a job, the jobs without one, and the way of the chosen job or of the form.
 
 /** @import { Point } from '../geo.js' */
 /** @import { LiveJob } from '../dev/types' */
+/** @import { Track } from '../tracks.js' */
 /** @import { Details } from './panel.js' */
 /** @typedef {{ lat: number, lng: number }} LatLng */
 
@@ -9,10 +10,12 @@ import { BaseMap } from '../base-map.js';
 import { h, show } from '../dom.js';
 import { icon } from '../icons.js';
 import { drawBookings, drawCars, drawItinerary, drawPlace, drawTrail } from '../draw.js';
+import { duration } from '../format.js';
 import { Box, latOf, lngOf, pointOf } from '../geo.js';
 import { marksOf } from '../itinerary.js';
 import { boxFor, Live } from '../live.js';
-import { Tracks } from '../tracks.js';
+import { sign, size } from '../palette.js';
+import { standing, Tracks } from '../tracks.js';
 import { MapView, still } from '../view.js';
 
 /** Pause after a move before the next stream, in milliseconds. */
@@ -21,6 +24,9 @@ const SETTLED_MS = 200;
 const NEAREST_M = 2;
 /** More cars jump to their new positions, because gliding would take the time that typing needs. */
 const GLIDING_MAX = 300;
+/** A car with a newer position is missing in the stream only because it is out of sight, in seconds. */
+const SILENT_S = 5;
+const SILENT_OPACITY = 0.55;
 
 /**
  * The way that is shown. `of` changes when the map should move to it.
@@ -183,14 +189,34 @@ export class DeskMap {
         this.#box = box;
     }
 
+    /** Returns the cars of jobs that the stream of cars has dropped, each where it was last. */
+    #silentCars() {
+        /** @type {Map<string, Track & { age_s: number }>} */
+        const cars = new Map();
+        for (const { status, car } of this.#jobs) {
+            const [id, age_s] = [car?.driver_id.slice(4) ?? '', car?.position_age_sec ?? 0];
+            if (!car?.position || age_s < SILENT_S || this.#tracks.cars.has(id)) continue;
+            const at = pointOf(car.position);
+            const state = status === 'IN_PROGRESS' ? 'R' : 'P';
+            cars.set(id, { ...standing(id, state, at, null, 0), age_s });
+        }
+        return cars;
+    }
+
     /** @param {CanvasRenderingContext2D} context @param {MapView} view @param {number} now */
     #draw(context, view, now) {
         const { places, route, stops, car } = this.#way;
         const moving = this.#tracks.move(now);
         if (route.length > 1 && !stops.length) drawTrail(context, view, route);
         drawCars(context, view, this.#tracks.cars.values(), { chosen: car, lines: false });
+        const silent = this.#silentCars();
+        context.globalAlpha = SILENT_OPACITY;
+        drawCars(context, view, silent.values(), { chosen: car, lines: false });
+        context.globalAlpha = 1;
+        for (const { x, y, age_s } of silent.values())
+            sign(context, `${duration(age_s)} ago`, view.left(x), view.top(y) + 24 * size());
         drawBookings(context, view, this.#waiting);
-        drawItinerary(context, view, this.#tracks.cars.get(car ?? ''), stops);
+        drawItinerary(context, view, this.#tracks.cars.get(car ?? '') ?? silent.get(car ?? ''), stops);
         for (const [n, place] of stops.length ? [] : places.entries())
             drawPlace(context, view, place, n === 0 ? 'pickup' : 'destination');
         return moving;
@@ -210,7 +236,7 @@ export class DeskMap {
         for (const { booking_id, status, pickup, car } of this.#jobs) {
             const isDriven = car && status !== 'COMPLETED' && status !== 'CANCELLED';
             const at = isDriven
-                ? this.#tracks.cars.get(car.driver_id.slice(4))
+                ? (this.#tracks.cars.get(car.driver_id.slice(4)) ?? (car.position && pointOf(car.position)))
                 : status === 'SEARCHING' && pointOf(pickup);
             const apart = at ? Math.hypot(view.left(at.x) - x, view.top(at.y) - y) : Infinity;
             if (apart < best) [nearest, best] = [booking_id, apart];

@@ -199,7 +199,8 @@ function rows(job, known, now) {
         parts.some(Boolean) && h('span', { class: 'line' }, ...parts.map((part) => part && h('span', part)));
     const { make, model, color } = trip?.driver.vehicle ?? {};
     const age_s = car?.position_age_sec;
-    const seen = car?.silent ? 'none for over a minute' : typeof age_s === 'number' && `${age_s} s old`;
+    const seen =
+        typeof age_s === 'number' ? `${duration(age_s)} old` : car?.silent && 'none for over a minute';
     const eta = trip?.eta_sec && !car?.silent ? `in ${duration(Math.max(120, trip.eta_sec))}` : null;
     const wants = booking && [
         labelOf(booking.vehicle_type),

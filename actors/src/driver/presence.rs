@@ -240,6 +240,11 @@ impl DriverPresence {
         self.drivers.lock().get(&driver)?.advised_at
     }
 
+    /// Returns the last report of a cell. It outlasts the cell's own entry, and the driver's ride.
+    pub(crate) fn last_sighting(&self, driver: DriverId) -> Option<Sighting> {
+        Some(self.drivers.lock().get(&driver)?.seen?.sighting)
+    }
+
     pub(super) fn ring_key(&self, driver: DriverId) -> Option<u64> {
         Some(self.drivers.lock().get(&driver)?.seen?.ring_key)
     }

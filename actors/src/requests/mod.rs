@@ -16,6 +16,7 @@ use crate::driver::tracker::DriverTracker;
 use crate::env::Env;
 use crate::history::reach_of;
 use crate::load_shedding::LoadShedder;
+use crate::locate::LAST_KNOWN_MAX;
 use crate::payments::Payments;
 use crate::peers::Peers;
 use crate::queue::Queues;
@@ -37,10 +38,11 @@ use proto::record::command::{CarLocation, Command, Entity};
 use proto::record::payments::{AdjustmentKind, BalanceChange};
 use proto::record::positions::cell::Demand;
 use proto::record::{Initiator, Key};
-use proto::rpc::{Accept, ActorRequest, Rpc, Submit, ride_tags};
+use proto::rpc::{Accept, ActorRequest, LastPosition, Rpc, Submit, ride_tags};
 use proto::{DriverId, RiderId};
 use reports::Reports;
 use std::any::Any;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Routes each request to the actor or service that handles it.
@@ -131,6 +133,7 @@ impl Handlers {
                 Ok(())
             },
             GetPositions(rpc) => self.cells.positions(rpc.sought),
+            GetLastKnown(rpc) => self.last_known(rpc.drivers),
             Areas(rpc) => self.cells.areas(rpc.scope, rpc.of),
             Loads(rpc) => Ok(self.cells.busiest()),
             GetMapView(rpc) => Ok(self.cells.map_view(rpc.scope, rpc.query, || self.node_stats()).await),
@@ -312,6 +315,17 @@ impl Handlers {
             GetReach(rpc) => self.recipient_details(rpc.party).await,
             HasSocket(rpc) => Ok(self.sockets.has(rpc.session)),
         }
+    }
+
+    /// Returns what this node remembers of silent drivers, as a cell's replica or as the leader of
+    /// their partition. Either may have changed since a phone fell silent, so both count.
+    fn last_known(&self, drivers: Vec<DriverId>) -> Result<Vec<LastPosition>, Refusal> {
+        if drivers.len() > LAST_KNOWN_MAX {
+            return Err(Code::TooLarge.into());
+        }
+        let drivers = BTreeSet::from_iter(drivers);
+        let reported = drivers.iter().filter_map(|it| self.tracker.presence.last_sighting(*it));
+        Ok(reported.map(LastPosition::from).chain(self.cells.silent_positions(&drivers)).collect())
     }
 
     fn node_stats(&self) -> NodeStats {

@@ -44,7 +44,7 @@ use proto::rpc::{LastPosition, Wake};
 use proto::slot::frozen_hash;
 use proto::{BookingId, DriverId, GroupId, MonoMs, NodeId, WallMs};
 use replicas::Topology;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use table::CellTable;
@@ -330,6 +330,16 @@ impl Cells {
             Some(cell.positions(&drivers))
         });
         Ok(cells.flatten().collect())
+    }
+
+    /// Returns where those of the drivers were last who have fallen silent during a ride.
+    pub(crate) fn silent_positions(&self, drivers: &BTreeSet<DriverId>) -> Vec<LastPosition> {
+        let mut found = Vec::new();
+        for cell in self.table.select(|_| true) {
+            let state = cell.state.lock();
+            found.extend(state.supply.silent_positions().filter(|it| drivers.contains(&it.driver)));
+        }
+        found
     }
 
     /// Makes all cells check their owner whenever the hash ring changes, or cells are split or

@@ -139,7 +139,7 @@ pub struct LiveJob {
 }
 
 /// The car of a job.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct JobCar {
     /// The trip.
     #[serde(with = "text")]
@@ -149,7 +149,11 @@ pub struct JobCar {
     pub driver_id: DriverId,
     /// The driver's name.
     pub driver_name: String,
-    /// The age of the car's position, in seconds. Absent if it has none, and after the trip.
+    /// The car's last known position, also if it is silent. Absent if it has none, and after the
+    /// trip.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<crate::place::LatLng>,
+    /// The age of that position, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position_age_sec: Option<u64>,
     /// True if the car of a trip under way has sent no position for a minute.

@@ -669,16 +669,8 @@ impl Entry {
     }
 
     fn last_position(&self) -> LastPosition {
-        let Self { driver, point, at: pinged_at, quality, .. } = *self;
-        let at = WallMs(pinged_at.0.saturating_sub(quality.age_ms.into()));
-        LastPosition {
-            driver,
-            point,
-            at,
-            pinged_at,
-            accuracy_m: quality.accuracy_m,
-            course: self.course(),
-        }
+        let Self { driver, point, at, quality, .. } = *self;
+        LastPosition { course: self.course(), ..Sighting { driver, point, at, quality }.into() }
     }
 
     /// Returns the pings from which another replica can rebuild this entry. The first has the

@@ -10,9 +10,17 @@ use domain::sos::incident::{self, car};
 use ledger::Partitions;
 use proto::record::rides::trail::TrailPoint;
 use proto::record::sos::incident::{CarFix, EntryKind, Incident};
-use proto::rpc::GetTrip;
+use proto::rpc::{GetTrip, LastPosition};
 use proto::{IncidentId, TripId};
 use std::sync::Arc;
+
+/// A driver who calls for help off duty is no longer where their shift has ended. So without a trip,
+/// an older position of a silent car is left out, in milliseconds.
+const AGE_WITHOUT_TRIP_MAX_MS: u64 = 60 * 60 * 1_000;
+
+const fn trail_point(car: LastPosition) -> TrailPoint {
+    TrailPoint { point: car.point, recorded_at: car.at, accuracy_m: car.accuracy_m }
+}
 
 impl Sos {
     /// Lets the service locate cars, once the node's ledger is open.
@@ -48,19 +56,22 @@ impl Sos {
         let membership = &self.peers()?.membership;
         let locator =
             DriverLocator { partitions, membership, router: &*router, context: READ_CONTEXT };
-        let live = locator.locate([driver]).await.remove(&driver).map(|it| TrailPoint {
-            point: it.point,
-            recorded_at: it.at,
-            accuracy_m: it.accuracy_m,
-        });
+        let live = locator.locate([driver]).await.remove(&driver).map(trail_point);
+        let mut remembered = None;
+        if live.is_none() {
+            remembered = locator.last_known(vec![driver]).await.remove(&driver).map(trail_point);
+        }
+        let now = self.clock.wall();
+        let remembered = remembered
+            .filter(|it| trip.is_some() || now.since(it.recorded_at) < AGE_WITHOUT_TRIP_MAX_MS);
         // After another tap, even an older position would replace the one that the incident has.
         let known_at =
             car::last_fix(incident).filter(|it| it.driver == driver).map(|it| it.measured_at);
         let stored = trip
             .filter(|trip| trip.driver == driver)
-            .and_then(|trip| car::last_stored_position(&trip, self.clock.wall()))
-            .filter(|it| Some(it.recorded_at) > known_at);
-        let position = stored.into_iter().chain(live).max_by_key(|it| it.recorded_at)?;
+            .and_then(|trip| car::last_stored_position(&trip, now));
+        let old = stored.into_iter().chain(remembered).filter(|it| Some(it.recorded_at) > known_at);
+        let position = old.chain(live).max_by_key(|it| it.recorded_at)?;
         let fix = CarFix {
             taps: incident::taps(incident),
             measured_at: position.recorded_at,

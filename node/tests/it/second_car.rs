@@ -148,6 +148,38 @@ async fn an_emergency_shows_where_a_silent_car_was_last() {
 }
 
 #[tokio::test]
+async fn the_desk_and_an_emergency_show_a_car_that_fell_silent_before_the_start() {
+    let firm = Firm::open("").await;
+    let office = firm.operator();
+    let ride = ride(&office, &office.rider("ada").await, "AB 1", true).await;
+    let trip = format!("/v1/trips/{}", ride.trip);
+    let is_here =
+        |position: &Value| position["lat"].as_f64().is_some_and(|it| (it - HERE.0).abs() < 1e-5);
+    let desk = async || {
+        let search = json!({ "text": "AB 1", "jobs": true });
+        office.post("/v1/search", &search).await.json["jobs"]["jobs"][0]["car"].take()
+    };
+    firm.clock.pass(70);
+    office.wait_for_field(&trip, "car_silent", true).await;
+    let car = desk().await;
+    assert!(is_here(&car["position"]) && car["silent"] == true, "{car}");
+    assert!(car["position_age_sec"].as_u64() >= Some(70), "{car}");
+
+    // The driver may have taken the rider in, and pressed Cancel. The cell then forgets the car.
+    ride.step(&["arrive", "cancel"]).await;
+    office.wait_until_free(&ride.driver).await;
+    let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
+    firm.user("rider", "ada").post("/v1/sos/1", &tap).await.expect(201);
+    let position = eventually("the car is located", async || {
+        Some(office.read("/v1/sos/1").await["car"]["position"].take()).filter(Value::is_object)
+    })
+    .await;
+    assert!(is_here(&position), "{position}");
+    assert!(position["at_ms"].as_u64() <= Some(firm.now_ms() - 70_000), "{position}");
+    firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn an_emergency_follows_the_car_that_the_rider_is_in_after_a_driver_has_cancelled() {
     let firm = Firm::open("").await;
     let office = firm.operator();

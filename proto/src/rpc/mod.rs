@@ -755,6 +755,12 @@ Actors(ActorRequest) {
         payment: PaymentId,
         number: u16,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
+    /// Returns what a node remembers of drivers whose phones are silent. It may have two positions
+    /// of one driver. Needs feature level 4.
+    GetLastKnown {
+        node: NodeId,
+        drivers: Vec<DriverId>,
+    } -> Vec<LastPosition>, |request| Route::Node(request.node);
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

@@ -8,7 +8,9 @@ pub use crate::record::events::event::Mark;
 use crate::record::events::sink::DeadLetter;
 use crate::record::matching::explain::Dropped;
 use crate::record::payments::PastAdjustment;
-use crate::record::positions::cell::{Candidate, CarPosition, Competition, Course, Ending};
+use crate::record::positions::cell::{
+    Candidate, CarPosition, Competition, Course, Ending, Sighting,
+};
 use crate::record::rides::driver::{DriverAvailability, OfferEnd};
 use crate::record::rides::trip::{PastTrip, TripState};
 use crate::record::{Booking, CityId, Driver, Offer, Payment, Refunds, Trip, VehicleType};
@@ -256,6 +258,13 @@ pub struct LastPosition {
     /// The accuracy in metres; 0 if the phone sends none.
     pub accuracy_m: u16,
     pub course: Option<Course>,
+}
+
+impl From<Sighting> for LastPosition {
+    fn from(Sighting { driver, point, at: pinged_at, quality }: Sighting) -> Self {
+        let at = WallMs(pinged_at.0.saturating_sub(quality.age_ms.into()));
+        Self { driver, point, at, pinged_at, accuracy_m: quality.accuracy_m, course: None }
+    }
 }
 
 impl From<LastPosition> for CarPosition {

@@ -54,7 +54,7 @@ await scenario({}, async (stage) => {
     await guest.audit('track-silent');
     await desk.see('silent for over a minute', '.job');
     await desk.keys('Alt+j');
-    await desk.see('none for over a minute', '.chosen');
+    await desk.see(/([6-9]\d s|\d min) old/, '.chosen');
     await desk.audit('desk-silent');
     await rider.click('Get another car');
     await second.click('Accept');

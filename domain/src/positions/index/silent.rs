@@ -2,7 +2,7 @@
 //!
 //! A driver's page sends no positions while the navigation app hides it. The sweep then removes the
 //! driver, although they will come free. So such a *silent car* is kept apart from the index. Only
-//! [`Hits::busy`](super::Hits::busy) has it, so riders wait for it, but nothing else sees it.
+//! [`Hits::busy`](super::Hits::busy) has it, so riders wait for it, and staff see where it was last.
 //!
 //! Searches skip a free driver who is silent. Waiting bookings must hear of that driver's next
 //! ping, because their own searches are up to 20 s apart.
@@ -12,6 +12,7 @@ use super::{Entry, Supply};
 use crate::geo::distance_m;
 use proto::record::positions::cell::Candidate;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
+use proto::rpc::LastPosition;
 use proto::{DriverId, MonoMs};
 use std::collections::BTreeMap;
 
@@ -79,6 +80,11 @@ impl SilentCars {
 }
 
 impl Supply {
+    /// Returns where the silent cars were last.
+    pub fn silent_positions(&self) -> impl Iterator<Item = LastPosition> {
+        self.silent.iter().map(|(entry, _)| entry.last_position())
+    }
+
     /// Must be called with each ping, before the time of receipt changes.
     pub(super) fn note_return(&mut self, slot: u32, now: MonoMs) {
         if !self.entries[slot as usize].is_fresh(now, SILENCE_MS) {

@@ -10,6 +10,7 @@ use domain::policy::rulebook::Rulebook;
 use domain::pricing::meter;
 use domain::rides::booking::{pending, promise};
 use domain::rides::trip::pickup;
+use domain::sos::incident::car::last_stored_position;
 use proto::WallMs;
 use proto::record::admin::desk::{DeskJob, JobPage};
 use proto::record::payments::PaymentState;
@@ -44,14 +45,18 @@ pub(super) async fn jobs(
     all.sort_by_cached_key(order);
     let more = more || all.len() > JOBS_MAX;
     all.truncate(JOBS_MAX);
-    let drivers: Vec<_> = all.iter().filter_map(open_trip).map(|trip| trip.driver).collect();
-    let positions = match locator {
-        Some(locator) => locator.locate(drivers).await,
-        None => BTreeMap::new(),
-    };
+    let mut drivers: Vec<_> = all.iter().filter_map(open_trip).map(|trip| trip.driver).collect();
+    let (mut positions, mut remembered) = (BTreeMap::new(), BTreeMap::new());
+    if let Some(locator) = locator {
+        positions = locator.locate(drivers.iter().copied()).await;
+        drivers.retain(|driver| !positions.contains_key(driver));
+        remembered = locator.last_known(drivers).await;
+    }
     let jobs = all.into_iter().map(|it| {
-        let located =
-            open_trip(&it).map(|trip| located_car(trip, positions.get(&trip.driver), now));
+        let located = open_trip(&it).map(|trip| match positions.get(&trip.driver) {
+            Some(position) => located_car(trip, position, now),
+            None => silent_car(trip, remembered.get(&trip.driver), now),
+        });
         let job = job(late_at(&it, book), it);
         LiveJob { car: located.or(job.car), ..job }
     });
@@ -62,21 +67,30 @@ fn open_trip(job: &DeskJob) -> Option<&Trip> {
     job.trip.as_ref().filter(|trip| !trip.state.is_over())
 }
 
-fn located_car(trip: &Trip, position: Option<&LastPosition>, now: WallMs) -> JobCar {
+fn located_car(trip: &Trip, position: &LastPosition, now: WallMs) -> JobCar {
     // At a guessed pin, a car that is elsewhere may be at the right door.
-    let is_elsewhere = |car: &LastPosition| {
-        !is_coarse(car.accuracy_m)
-            && !trip.pickup.is_approximate
-            && !meter::is_at(trip.pickup.point, car.point)
-    };
+    let is_elsewhere = !is_coarse(position.accuracy_m)
+        && !trip.pickup.is_approximate
+        && !meter::is_at(trip.pickup.point, position.point);
     // A car can pass the pickup of a ride for later long before its time.
     let has_waited = pickup::reached_at(trip).is_some() && Some(now) >= trip.pickup_at;
     JobCar {
-        position_age_sec: position.map(|car| now.since(car.pinged_at) / 1_000),
-        silent: position.is_none(),
-        left_without_start: pickup::is_before_start(trip)
-            && has_waited
-            && position.is_some_and(is_elsewhere),
+        position: Some(position.point.into()),
+        position_age_sec: Some(now.since(position.pinged_at) / 1_000),
+        left_without_start: pickup::is_before_start(trip) && has_waited && is_elsewhere,
+        ..car(trip)
+    }
+}
+
+/// Returns a car with the newest position that a node remembers, or that its trip has stored.
+fn silent_car(trip: &Trip, remembered: Option<&LastPosition>, now: WallMs) -> JobCar {
+    let stored = last_stored_position(trip, now).map(|it| (it.point, it.recorded_at));
+    let remembered = remembered.map(|it| (it.point, it.pinged_at));
+    let last = stored.into_iter().chain(remembered).max_by_key(|(_, at)| *at);
+    JobCar {
+        position: last.map(|(point, _)| point.into()),
+        position_age_sec: last.map(|(_, at)| now.since(at) / 1_000),
+        silent: true,
         ..car(trip)
     }
 }
@@ -183,6 +197,7 @@ fn car(trip: &Trip) -> JobCar {
         driver_name: trip.driver_card.name.clone(),
         plate: trip.driver_card.vehicle.plate.clone(),
         call_sign: trip.driver_card.vehicle.call_sign.clone(),
+        position: None,
         position_age_sec: None,
         silent: false,
         left_without_start: false,
