@@ -37,7 +37,12 @@ export function csv(columns, rows) {
 /** Lets the browser save a CSV file. @param {string} name @param {string} text */
 export function download(name, text) {
     // Excel reads a file as UTF-8 only if it begins with a byte order mark.
-    const href = URL.createObjectURL(new Blob(['\uFEFF', text], { type: 'text/csv' }));
+    save(name, new Blob(['\uFEFF', text], { type: 'text/csv' }));
+}
+
+/** Lets the browser save a file. @param {string} name @param {Blob} content */
+export function save(name, content) {
+    const href = URL.createObjectURL(content);
     Object.assign(document.createElement('a'), { href, download: name }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }

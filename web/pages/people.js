@@ -36,6 +36,7 @@ import { url } from '../url.js';
 import { secondsUntil } from '../verification.js';
 import { amountOf } from './bill-actions.js';
 import { notesCard } from './notes.js';
+import { personalDataButtons } from './personal-data.js';
 import { readCities } from './report-parts.js';
 
 /** How often the position of a driver is read, in milliseconds. */
@@ -422,6 +423,7 @@ async function rider({ main, signal, id }) {
                     fund(path, person, () => void draw()),
                     currency && allowance(path, person, currency, () => void draw()),
                     ban(path, person, () => void draw()),
+                    ...personalDataButtons(path, id, person, (page) => show(main, page)),
                     asCurl(path, path.join('/bookings')),
                 ],
             }),
@@ -520,8 +522,14 @@ async function driver({ main, signal, id }) {
         known = next;
         draw();
     };
+    let isErased = false;
+    const showErased = (/** @type {Element} */ page) => {
+        isErased = true;
+        clearInterval(timer);
+        show(main, page);
+    };
     const draw = (/** @type {unknown} */ failed = null) => {
-        if (!known || signal.aborted) return;
+        if (!known || isErased || signal.aborted) return;
         const [person, eligibility, last] = known;
         const meta = last === 'silent' ? null : last;
         const { driver_id, name, vehicle, acceptance_rate: accepts } = person;
@@ -545,6 +553,7 @@ async function driver({ main, signal, id }) {
                         ? []
                         : [verify(path, person, () => void load().catch(draw))]),
                     ban(path, person, () => void load().catch(draw)),
+                    ...personalDataButtons(path, id, person, showErased),
                     asCurl(path, path.join('/can_accept_bookings'), path.join('/meta')),
                 ],
             }),

@@ -1,9 +1,12 @@
-// A call from a softphone, a pickup that the map lacks, and a complaint about the driver.
+// A call from a softphone, a pickup that the map lacks, a complaint about the driver, and their
+// export and erasure.
 
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
+import { saved } from '../downloads.mjs';
 import { eventually } from '../processes.mjs';
 import { PLACES, scenario } from '../stage.mjs';
+import { corner } from '../town.mjs';
 
 await scenario({}, async (stage) => {
     const [ada, dee] = [await stage.rider(), await stage.driver({ at: PLACES.hotel })];
@@ -60,7 +63,37 @@ await scenario({}, async (stage) => {
     await desk.fill('What has happened', 'A caller says that the car smelled of smoke.');
     await desk.click('Save the note');
     await desk.see(/Notes[^]*smelled of smoke/);
-    assert.doesNotMatch(await desk.text('main'), /\bBan\b/);
+    assert.doesNotMatch(await desk.text('main'), /\b(Ban|Export|Erase)\b/);
     await desk.audit('driver-notes');
     await desk.check();
+
+    const { booking_id } = await stage.api(
+        'POST',
+        '/v1/bookings',
+        { pickup: corner(2, 3), destination: corner(9, 9) },
+        { token: ada.token },
+    );
+    const office = await stage.browser();
+    await office.signIn('operator');
+    const exported = async ({ id }) => {
+        await office.open(`/console/#/${id.startsWith('drv_') ? 'drivers' : 'riders'}/${id}`);
+        await office.see(id.startsWith('drv_') ? 'Dee Virta' : 'Ada Lind', 'main h1');
+        await office.click('Export');
+        return JSON.parse(await saved(office, 'Save the file'));
+    };
+    assert.equal((await exported(ada)).rides[0].booking.booking_id, booking_id);
+    await office.click('Erase');
+    await office.click('Erase for ever');
+    await office.see('has not ended', 'dialog');
+    await office.click('Go back');
+
+    const { record, notes } = await exported(dee);
+    assert.equal(record.phone, dee.phone);
+    assert.match(notes[0].text, /smelled of smoke/);
+    await office.audit('driver-of-operator');
+    await office.click('Erase');
+    await office.click('Erase for ever');
+    await office.see(/This person is erased[^]*What remains[^]*keep the plate/);
+    await office.audit('driver-erased');
+    assert.equal((await stage.request('GET', `/v1/drivers/${dee.id}`)).status, 404);
 });
