@@ -177,7 +177,7 @@ impl Store {
         let partitions = &self.partitions;
         let group = partitions.group(command.subject().slot());
         let mut proposal = Proposal::new(idempotency, command);
-        proposal.secret = proposal.command.may_add_person().then(|| self.env.rng.secret());
+        proposal.secret = proposal.command.needs_secret().then(|| self.env.rng.secret());
         if let Some(idempotency) = idempotency {
             // The state machine detects a repeated request by its stored response, but cannot read
             // the archive, to which old responses move. So look the key up here, and tell the state

@@ -2,7 +2,7 @@
 //! names, call signs and promised rides. Each partition has indexes for all of these but names.
 
 use crate::App;
-use connectors::notifications::phone_numbers::InternationalNumber;
+use connectors::notifications::phone_numbers::{InternationalNumber, calling_code_of};
 use futures_util::future::{join_all, try_join_all};
 use proto::code::{Code, Refusal};
 use proto::record::Rider;
@@ -11,7 +11,7 @@ use proto::record::logins::{Logins, Person};
 use proto::record::people::party::Party;
 use proto::record::people::search::{FoundPeople, SearchText};
 use proto::rpc::{Context, FindPeople, GetLogins, GetRider, ListRecords};
-use proto::{GroupId, Slot};
+use proto::{GroupId, Scope, Slot};
 use std::collections::BTreeSet;
 
 /// Timeout of a node's search for people, in milliseconds. For a name, a node copies its records,
@@ -64,6 +64,16 @@ impl App {
             Some(refusal) if all.people.is_empty() => Err(refusal),
             Some(_) | None => Ok((all, !missing.is_empty())),
         }
+    }
+
+    /// Returns the calling codes that a phone number without one may have: those of a tenant's
+    /// cities, and of its SMS service.
+    pub(crate) fn calling_codes(&self, scope: Scope) -> BTreeSet<u16> {
+        let current = self.documents.current();
+        let (cities, tenants) = (current.cities(), current.tenants());
+        let of_cities =
+            cities.ids(scope).into_iter().filter_map(|id| calling_code_of(cities.country(id).code));
+        of_cities.chain(self.channels.calling_code(tenants.name(scope))).collect()
     }
 
     /// Returns the riders with exactly this number. The search compares only the last digits, which

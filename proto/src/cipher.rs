@@ -59,6 +59,16 @@ impl Secret {
         Some(message)
     }
 
+    /// Returns a secret for one purpose, which reveals nothing about this one or the purpose.
+    #[must_use]
+    pub fn derive(&self, purpose: &[u8]) -> Self {
+        let secret = Salt::new(HKDF_SHA256, b"derive").extract(&self.0);
+        let mut derived = [0; 32];
+        let filled = secret.expand(&[purpose], HKDF_SHA256).and_then(|key| key.fill(&mut derived));
+        filled.expect("32 bytes are within HKDF's 8,160");
+        Self(derived)
+    }
+
     /// Returns a number that tells secrets apart, and reveals nothing about them.
     pub fn fingerprint(&self) -> u32 {
         let salt = self.seal_deterministically(b"fingerprint", &[]);

@@ -136,7 +136,7 @@ fn kind(key: &[u8]) -> &'static str {
         Ok(Key::DormantRides(..)) => "dormant rides",
         Ok(Key::Logins(_)) => "logins",
         Ok(Key::Daybook(..)) => "rows of the daybook",
-        Ok(Key::Secret(_)) => "secrets",
+        Ok(Key::Secret(_) | Key::Passenger(_)) => "secrets",
         Ok(Key::Tombstone(_)) => "erased people",
         Ok(Key::Cursors(_)) => "cursors",
         Ok(Key::Stamps(_) | Key::Change(..) | Key::DeferredPersonCopy(_) | Key::CopyCursors(_)) => {

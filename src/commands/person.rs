@@ -2,7 +2,7 @@
 //! and 20).
 
 use super::{NodeOption, RetryingClient, ToolError};
-use api::{Eligibility, Erasure};
+use api::{Eligibility, Erasure, PassengerRides};
 use api::{UrlPath, url_path};
 use indicatif::{ProgressBar, ProgressIterator as _};
 use node::print;
@@ -17,7 +17,8 @@ use std::process::ExitCode;
 #[command(after_long_help = "\
 Examples:
   hansom person export rdr_0G06NWT0CBSZJ > ada.json
-  hansom person erase rdr_0G06NWT0CBSZJ --yes")]
+  hansom person erase rdr_0G06NWT0CBSZJ --yes
+  hansom person passenger +14105550142 --erase")]
 pub(crate) enum PersonCommand {
     /// Print the record, contacts, notes and rides of a person as one JSON document. A rider's
     /// rides come with their receipts, trails and payments. For emergencies, see `hansom sos`.
@@ -30,6 +31,16 @@ pub(crate) enum PersonCommand {
         /// Make the change. Without this flag, the command only prints whose record it is.
         #[arg(long)]
         yes: bool,
+    },
+    /// Print the rides that riders have booked for somebody else, such as a hotel's guest.
+    Passenger {
+        /// The passenger's whole phone number, with its calling code.
+        phone: String,
+        /// Erase their name and number from those rides for ever, and print what remains.
+        #[arg(long)]
+        erase: bool,
+        #[command(flatten)]
+        target: NodeOption,
     },
 }
 
@@ -64,6 +75,9 @@ pub(crate) async fn run(command: PersonCommand) -> ExitCode {
     let done = match command {
         PersonCommand::Export(person) => export(&person).await.map(|all| format!("{all:#}")),
         PersonCommand::Erase { person, yes } => erase(&person, yes).await,
+        PersonCommand::Passenger { phone, erase, target } => {
+            passenger(&target, &phone, erase).await
+        }
     };
     print::finish("hansom person", done)
 }
@@ -78,8 +92,28 @@ async fn erase(person: &Person, is_confirmed: bool) -> Result<String, ToolError>
             record["name"]
         ));
     }
-    let Erasure { remains } = session.request(Method::DELETE, &person.path(), |it| it).await?;
-    Ok(format!("Erased. What remains:\n* {}", remains.join("\n* ")))
+    session.request(Method::DELETE, &person.path(), |it| it).await.map(erased)
+}
+
+fn erased(Erasure { remains }: Erasure) -> String {
+    format!("Erased. What remains:\n* {}", remains.join("\n* "))
+}
+
+async fn passenger(target: &NodeOption, phone: &str, erases: bool) -> Result<String, ToolError> {
+    let session = RetryingClient::new(target)?;
+    let query = json!({ "phone": phone });
+    if erases {
+        let path = url_path!("/v1/passengers/erase");
+        return session.request(Method::POST, &path, |it| it.json(&query)).await.map(erased);
+    }
+    let path = url_path!("/v1/passengers/search");
+    let found: PassengerRides = session.request(Method::POST, &path, |it| it.json(&query)).await?;
+    let mut rides = Vec::new();
+    for id in found.booking_ids {
+        rides.push(fetch_or_null(&session, None, &url_path!("/v1/bookings/{}", id), None).await?);
+    }
+    rides.retain(|booking| !booking.is_null());
+    Ok(format!("{:#}", json!({ "rides": rides })))
 }
 
 /// Returns a response as `reader` may see it, or null if the cluster has no such thing, such as the

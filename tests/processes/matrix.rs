@@ -148,6 +148,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("PUT /v1/sinks/{name}/cursor", "O"),
     ("DELETE /v1/sinks/{name}", "O"),
     ("POST /v1/search", "OPS"),
+    ("POST /v1/passengers/search", "OPS"),
+    ("POST /v1/passengers/erase", "GO"),
     // Another driver is told that the offer does not exist.
     ("POST /v1/offers/{id}/decline", "DdGO"),
     ("POST /v1/trips/accept", "DdGO"),
@@ -301,7 +303,9 @@ fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value)
         "POST /v1/tokens" | "POST /v1/tokens/revoke" => {
             json!({ "person": ada, "secret": "7".repeat(32) })
         }
-        "POST /v1/sign-up" => json!({ "phone": "+12025550100" }),
+        "POST /v1/sign-up" | "POST /v1/passengers/search" | "POST /v1/passengers/erase" => {
+            json!({ "phone": "+12025550100" })
+        }
         "POST /v1/sign-up/redeem" => {
             json!({ "code": "AA", "secret": "7".repeat(32), "name": "eve" })
         }

@@ -298,6 +298,7 @@ impl Handlers {
             OneWay(rpc) => self.peers.serve_one_way(rpc).await,
             ListRecords(rpc) => self.store.list(&rpc.query).await,
             ListJobs(rpc) => self.store.jobs(rpc).await,
+            FindPassenger(rpc) => self.find_passenger(rpc).await,
             FindPeople(rpc) => self.find_people(rpc.scope, &rpc.text).await,
             RiderBookings(rpc) => {
                 self.store.bookings_of(rpc.rider, rpc.before, rpc.max, reach_of(rpc.recent)).await

@@ -4,17 +4,21 @@
 //! of its own, and on a copy: no ride waits for it, and no lookup of a number does.
 
 use super::Handlers;
-use crate::store::select;
+use crate::store::{malformed, select};
+use domain::machine::Machine;
 use domain::people::search::PersonMatcher;
 use futures_util::future::join_all;
 use ledger::LiveRecords;
 use proto::code::{Code, Refusal};
-use proto::codec::CodecError;
+use proto::codec::{self, CodecError};
 use proto::quota::{FairPool, Holder, Permit};
-use proto::record::Key;
+use proto::record::people::passengers::PassengerSecret;
 use proto::record::people::search::{FoundPeople, SearchText};
+use proto::record::{Booking, Key};
+use proto::rpc::FindPassenger;
 use proto::units::Clock;
-use proto::{DriverId, GroupId, RiderId, Scope};
+use proto::{BookingId, DriverId, GroupId, RiderId, Scope};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -91,6 +95,27 @@ impl Handlers {
             }
         }
         found
+    }
+
+    /// Returns the riders of a partition who have booked for a passenger, each with those bookings.
+    pub(super) async fn find_passenger(
+        &self,
+        FindPassenger { slot, scope, numbers }: FindPassenger,
+    ) -> Result<BTreeMap<RiderId, Vec<BookingId>>, Refusal> {
+        let partitions = &self.store.partitions;
+        let find = |machine: &Machine| machine.passenger_records(scope, &numbers);
+        let selected = select(partitions.ledger(), partitions.group(slot), find).await?;
+        let mut found: BTreeMap<RiderId, Vec<BookingId>> = BTreeMap::new();
+        for (key, value) in selected.records() {
+            if let Key::Passenger(id) = Key::from_bytes(key).map_err(malformed)? {
+                let secret: PassengerSecret = codec::decode(value).map_err(malformed)?;
+                found.entry(id.booker).or_default().extend(secret.rides);
+            } else {
+                let booking: Booking = codec::decode(value).map_err(malformed)?;
+                found.entry(booking.rider).or_default().push(booking.id);
+            }
+        }
+        Ok(found)
     }
 
     fn led_partitions(&self) -> Vec<GroupId> {

@@ -451,6 +451,21 @@ pub struct Erasure {
     pub remains: Vec<String>,
 }
 
+/// A person for whom riders have booked, such as a hotel's guest.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PassengerQuery {
+    /// Their whole phone number, best with its calling code.
+    pub phone: PhoneNumber,
+}
+
+/// The rides that riders have booked for a passenger.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PassengerRides {
+    /// The bookings, oldest first. Some may be past their retention.
+    pub booking_ids: Vec<String>,
+}
+
 /// A note of staff about a rider or driver.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

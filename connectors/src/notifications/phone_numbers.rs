@@ -55,6 +55,11 @@ pub fn calling_code_of(country: &str) -> Option<u16> {
 }
 
 impl InternationalNumber {
+    /// Returns the digits after the calling code.
+    pub fn national(&self) -> &str {
+        &self.national
+    }
+
     /// Reads a number. `home` is the calling code of numbers that have none. `None` if the text is
     /// no phone number, or needs a home that is not known.
     pub fn parse(text: &str, home: Option<u16>) -> Option<Self> {

@@ -363,6 +363,7 @@ impl Machine {
                     Ok(())
                 })
             }
+            Command::ErasePassenger { booker, numbers } => self.erase_passenger(booker, &numbers),
             Command::Erase { party, repeats } => self.erase(at, party, repeats, effects),
             Command::MergePerson { copy } => self.merge_person(at, *copy, effects),
             Command::SetCopyCursor { slot, region, cursor } => {

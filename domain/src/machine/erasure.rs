@@ -81,6 +81,7 @@ impl Machine {
                 self.riders.remove(&id);
                 self.erase_rides(id, effects);
                 self.erase_dormant_rides(id);
+                self.erase_passengers_of(id);
             }
             Party::Driver(id) => drop(self.drivers.remove(&id)),
         }

@@ -22,6 +22,7 @@ mod indexes;
 mod invariants;
 mod logins;
 mod notifications;
+mod passengers;
 mod payments;
 mod people;
 mod phone_backup;
@@ -68,6 +69,7 @@ use proto::record::notifications::Contacts;
 use proto::record::payments::{Accounts, PaymentState, RefundState, SharedBill};
 use proto::record::people::notes::Notes;
 use proto::record::people::party::{Party, Tombstone};
+use proto::record::people::passengers::{PassengerId, PassengerSecret};
 use proto::record::pricing::surge::SurgeTable;
 use proto::record::regions::{CopyCursors, DormantRides, PersonCopy, Stamps};
 use proto::record::rides::trail::TrailPiece;
@@ -112,6 +114,7 @@ pub struct Machine {
     trails: Tracked<(TripId, WallMs), TrailPiece>,
     /// The secret of each person, which seals their archived records.
     secrets: Table<Secret>,
+    passengers: Tracked<PassengerId, PassengerSecret>,
     tombstones: Tracked<Party, Tombstone>,
     /// When the parts of each person were changed. Those who were erased are here with their
     /// tombstone.
@@ -216,7 +219,7 @@ impl Machine {
         }
         self.mark_edited_rides(at, rides, effects.rules);
         if let Some(party) = newcomer.filter(|party| self.exists(*party)) {
-            self.init_person(at, party, secret);
+            self.init_person(at, party, secret.clone());
         }
         if let Some(before) = before {
             self.stamp(at, before, effects);
@@ -237,6 +240,9 @@ impl Machine {
         let keeps = |party: Party| self.exists(party) && is_final;
         if let Some((keyed, party)) = keyed.filter(|(_, party)| keeps(*party)) {
             self.responses.keep(party, keyed, time, &outcome);
+        }
+        if let Some(random) = secret.filter(|_| effects.rules.seals_passengers) {
+            self.add_passenger_secrets(&random, effects);
         }
         self.archive_expired(trusted, history::ARCHIVE_BATCH_MAX, effects);
         outcome
@@ -265,6 +271,7 @@ impl Machine {
             cursors,
             trails,
             secrets,
+            passengers,
             tombstones,
             stamps,
             waiting,
@@ -303,6 +310,7 @@ impl Machine {
         accounts.drain_into(&mut new, Key::Accounts);
         cursors.drain_into(&mut new, Key::Cursors);
         trails.drain_into(&mut new, |(trip, since)| Key::TripTrail(trip, since));
+        passengers.drain_into(&mut new, Key::Passenger);
         tombstones.drain_into(&mut new, Key::Tombstone);
         waiting.drain_into(&mut new, Key::DeferredPersonCopy);
         copy_cursors.drain_into(&mut new, Key::CopyCursors);
@@ -508,7 +516,8 @@ impl Machine {
         for id in expired.collect::<Vec<_>>() {
             let Some(booking) = self.remove_booking(id, effects) else { continue };
             let trips = reassign::trips(&booking).filter_map(|id| self.trips.remove(&id));
-            for (key, value) in history::records(&booking, &trips.collect::<Vec<_>>()) {
+            let trips = trips.collect();
+            for (key, value) in self.seal_passenger(&booking, trips) {
                 effects.archive(Party::Rider(booking.rider), key, value);
             }
             reassign::trips(&booking).for_each(|id| self.archive_trail(id, booking.rider, effects));

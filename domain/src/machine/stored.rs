@@ -4,7 +4,7 @@
 use super::tracked::ChangeSet;
 use super::{Effects, Machine, riders};
 use crate::events;
-use crate::people::erasure;
+use crate::people::{erasure, passengers};
 use crate::replay::Rules;
 use proto::cipher::Secret;
 use proto::codec::{self, CodecError};
@@ -51,6 +51,7 @@ impl Machine {
         let others = others.chain(dormant);
         let others = others.chain(self.logins.ids().map(Key::Logins));
         let others = others.chain(self.secrets.ids().map(Key::Secret));
+        let others = others.chain(self.passengers.keys().map(|id| Key::Passenger(*id)));
         let others = others.chain(self.tombstones.keys().map(|party| Key::Tombstone(*party)));
         let others = others.chain(self.travel_times.keys().map(|id| Key::TravelTimes(*id)));
         let others = others.chain(self.copy_keys());
@@ -176,6 +177,7 @@ impl StateMachine for Machine {
             Key::DeferredPersonCopy(person) => self.waiting.get(&person).map(codec::encode),
             Key::CopyCursors(slot) => self.copy_cursors.get(&slot).map(codec::encode),
             Key::Secret(party) => self.secrets.encoded(&party),
+            Key::Passenger(id) => self.passengers.get(&id).map(codec::encode),
             Key::Tombstone(party) => self.tombstones.get(&party).map(codec::encode),
             Key::DriverTrip(..)
             | Key::Adjustment(..)
@@ -221,6 +223,7 @@ impl StateMachine for Machine {
                 self.copy_cursors.insert(slot, codec::decode(value)?);
             }
             Key::Secret(party) => _ = self.secrets.insert(party, codec::decode(value)?),
+            Key::Passenger(id) => self.passengers.insert(id, codec::decode(value)?),
             Key::Tombstone(party) => self.tombstones.insert(party, codec::decode(value)?),
             Key::RiderResponse(id, key) => {
                 let response: StoredResponse = codec::decode(value)?;
@@ -314,7 +317,8 @@ impl StateMachine for Machine {
     }
 
     fn open(&self, key: &[u8], archived: Vec<u8>) -> Option<Vec<u8>> {
-        erasure::open(key, archived, |party| self.secrets.cloned(&party))
+        let value = erasure::open(key, archived, |party| self.secrets.cloned(&party))?;
+        passengers::open(key, value, |id| self.passengers.get(&id).map(|it| it.secret.clone()))
     }
 
     fn sweep(&mut self, time: LogTime, level: Level) -> Applied {

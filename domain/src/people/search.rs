@@ -179,7 +179,7 @@ impl PersonMatcher {
 
 /// Returns the digits of a phone number. A complete number loses the zeros at its beginning, which
 /// stand for a country code or replace it.
-fn number(text: &str) -> Vec<char> {
+pub(super) fn number(text: &str) -> Vec<char> {
     let digits = text.chars().map(digits::to_ascii).filter(char::is_ascii_digit);
     let digits: Vec<char> = digits.collect();
     let zeros = digits.iter().take_while(|digit| **digit == '0').count();

@@ -49,6 +49,8 @@ pub(crate) struct Rules {
     pub(crate) keeps_ride_whole_across_regions: bool,
     /// A person's logins note that a device has signed out, instead of only forgetting it.
     pub(crate) notes_sign_outs: bool,
+    /// A passenger has a secret that seals their archived rides, instead of only their booker.
+    pub(crate) seals_passengers: bool,
     /// All notes about a person stay, instead of the last 100.
     pub(crate) keeps_all_notes: bool,
     /// The reason of a further objection is added to the earlier ones, instead of replacing them.
@@ -94,6 +96,7 @@ impl Rules {
 
             keeps_ride_whole_across_regions: level >= Level::FOURTH,
             notes_sign_outs: level >= Level::FOURTH,
+            seals_passengers: level >= Level::FOURTH,
             keeps_all_notes: level >= Level::FOURTH,
             keeps_all_objections: level >= Level::FOURTH,
             stores_licensing_in_rows: level >= Level::FOURTH,

@@ -1,19 +1,22 @@
 //! Both sides of the switches in `src/replay` that the scripts of today's rules do not reach.
 
 use domain::machine::{Machine, system};
+use proto::cipher::Secret;
 use proto::machine::{Level, StateMachine};
-use proto::record::command::{Command, DriverChanges, Outcome, RiderChanges, TripStep};
+use proto::record::command::{Command, DriverChanges, Outcome, Proposal, RiderChanges, TripStep};
 use proto::record::daybook::Row;
 use proto::record::logins::{Digest, Logins, LoginsChange, Person};
 use proto::record::payments::{Charge, Failure, Method};
 use proto::record::people::notes::Notes;
 use proto::record::people::party::Party;
-use proto::record::rides::booking::{BookingDetails, BookingOrigin, Schedule, Terms};
+use proto::record::rides::booking::{
+    BookingDetails, BookingOrigin, DeskDetails, Passenger, Schedule, Terms,
+};
 use proto::record::rides::trip::{Ending, PickupObservation};
 use proto::record::{
     Booking, BookingState, Driver, Initiator, Key, Payment, Phone, Place, Reason, Trip,
 };
-use proto::{Code, PaymentId, WallMs, codec};
+use proto::{Code, PaymentId, Scope, WallMs, codec};
 use samples::{ada, booking_id, dee, nth_offer, trip_id};
 use serde::de::DeserializeOwned;
 
@@ -174,6 +177,25 @@ fn a_sign_out_is_noted_from_level_4() {
         it.read::<Logins>(Key::Logins(person)).unwrap().signed_out.is_some()
     });
     assert_eq!(is_noted, [false, true, true]);
+}
+
+#[test]
+fn a_passenger_gets_a_secret_from_level_4() {
+    let has_secret = around(Level::FOURTH, |mut it| {
+        let numbers = [Phone("+14105550142".into())];
+        let passenger = Some(Passenger { name: "Bo".into(), phone: Some(numbers[0].clone()) });
+        let desk = Some(Box::new(DeskDetails { passenger, ..DeskDetails::default() }));
+        let draft =
+            Ok(samples::draft(BookingDetails { desk, ..samples::details() }, samples::terms()));
+        let command = Command::CreateBooking { booking: booking_id(1), rider: ada(), draft };
+        let secret = command.needs_secret().then_some(Secret([7; 32]));
+        let proposal = Proposal { secret, ..Proposal::new(None, command) };
+        it.machine.apply(it.now, it.level, &codec::encode(&proposal));
+        let found = it.machine.passenger_records(Scope::All, &numbers);
+        assert!(found.contains(&Key::Booking(booking_id(1))));
+        found.iter().any(|key| matches!(key, Key::Passenger(_)))
+    });
+    assert_eq!(has_secret, [false, true, true]);
 }
 
 #[test]

@@ -6,14 +6,13 @@
 
 use crate::App;
 use crate::http::openapi;
-use crate::logins::calling_code;
 use crate::rides::views::{booking_status, trip_status};
 use api::input::Check;
 use api::{MatchedBy, NewSearch, ResultKind, SearchResult, SearchResults};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use connectors::notifications::phone_numbers::{InternationalNumber, calling_code_of};
+use connectors::notifications::phone_numbers::InternationalNumber;
 use domain::people::search::is_one_the_end_of_the_other;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
@@ -32,7 +31,6 @@ use proto::record::{Booking, CityId, Driver, Phone, Rider, Trip};
 use proto::rpc::{GetBooking, GetDriver, GetRider, GetTrip, Rpc};
 use proto::{DriverId, RiderId};
 use serde::Serialize;
-use std::collections::BTreeSet;
 
 /// A text with at most so many digits may always be the end of a number.
 const PART_DIGITS_MAX: usize = 6;
@@ -253,11 +251,7 @@ async fn number_fit(
         (MatchedField::Plate | MatchedField::Name, _) => None,
     };
     let Some(phone) = phone else { return Ok(NumberFit::Part) };
-    let current = app.documents.current();
-    let (cities, scope) = (current.cities(), current.tenants().scope_of(found.person.slot()));
-    let of_cities =
-        cities.ids(scope).into_iter().filter_map(|id| calling_code_of(cities.country(id).code));
-    let homes = BTreeSet::from_iter(of_cities.chain(calling_code(app, found.person)));
+    let homes = app.calling_codes(app.documents.current().tenants().scope_of(found.person.slot()));
     let best = homes.into_iter().map(|home| NumberFit::of(text, &phone, Some(home))).min();
     Ok(best.unwrap_or_else(|| NumberFit::of(text, &phone, None)))
 }

@@ -4,6 +4,7 @@ pub(crate) mod eligibility;
 pub(crate) mod erasure;
 mod notes;
 pub(crate) mod parties;
+mod passengers;
 pub(crate) mod ratings;
 pub(crate) mod validate;
 pub(crate) mod vehicles;
@@ -20,6 +21,8 @@ pub(crate) fn routes() -> Routes {
         parties::rider,
         parties::change_rider,
         erasure::erase_rider,
+        passengers::search_passenger,
+        erasure::erase_passenger,
         parties::register_driver,
         parties::driver,
         parties::change_driver,

@@ -292,6 +292,14 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     for person in [format!("riders/{rider}"), format!("drivers/{driver}")] {
         add("POST", format!("/v1/{person}/notes"), &nobody, json!({ "text": "late" }));
     }
+    for action in ["search", "erase"] {
+        add(
+            "POST",
+            format!("/v1/passengers/{action}"),
+            &nobody,
+            json!({ "phone": "+14105550142" }),
+        );
+    }
     add("POST", format!("/v1/trips/{trip}/rating"), &r, json!({ "stars": 5 }));
     add("POST", format!("/v1/trips/{trip}/safety-check"), &r, json!({ "safe": true }));
     let key = format!("{trip}@1.1");

@@ -37,6 +37,7 @@ mod names;
 mod offers;
 mod office;
 mod openapi;
+mod passengers;
 mod payment_link;
 mod payments;
 mod peers;

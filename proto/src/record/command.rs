@@ -31,7 +31,7 @@ use super::rides::rider::OwedRating;
 use super::rides::trail::{LivePosition, TrailPiece};
 use super::rides::trip::{DriverCard, Ended, PickupObservation};
 use super::wallet::{Share, WalletChange};
-use super::{Attempt, Ban, CityId, Driver, Initiator, Key, Payment, Profile, Reason};
+use super::{Attempt, Ban, CityId, Driver, Initiator, Key, Payment, Phone, Profile, Reason};
 use crate::cipher::Secret;
 use crate::code::Code;
 use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId};
@@ -51,8 +51,8 @@ pub struct Proposal {
     /// The proposer has searched the archive for the key: it has no response that was stored up to
     /// this position of the log. `None` if there is no key.
     pub searched_until: Option<u64>,
-    /// A new random secret, if the command [may add a person](Command::may_add_person). It becomes
-    /// theirs unless they have one.
+    /// A new random secret, if the command [needs one](Command::needs_secret). It becomes that of
+    /// a new person, and those of new passengers are derived from it.
     pub secret: Option<Secret>,
 }
 
@@ -718,6 +718,12 @@ commands! {
         from: RegionId,
         rides: DormantRides,
     } => Key::DormantRides(*rider, *from);
+    /// Erases a passenger from the ended rides of a rider. Needs feature level 4.
+    ErasePassenger {
+        booker: RiderId,
+        /// The ways in which their number may have been written.
+        numbers: Vec<Phone>,
+    } => Key::Rider(*booker);
 }
 
 impl Command {
@@ -751,5 +757,22 @@ impl Command {
                 | Self::MergePerson { .. }
         ) || matches!(self, Self::CreateBooking { rider, .. } if rider.is_street())
             || matches!(self, Self::AdoptBooking { booking } if booking.rider.is_street())
+    }
+
+    /// Returns true if the command may add a person or a passenger, whose secret its proposer must
+    /// draw.
+    pub fn needs_secret(&self) -> bool {
+        let has_passenger = |draft: &BookingDraft| {
+            draft.details.desk.as_ref().is_some_and(|desk| desk.passenger.is_some())
+        };
+        self.may_add_person()
+            || matches!(self, Self::CreateBooking { draft: Ok(draft), .. } if has_passenger(draft))
+            || matches!(
+                self,
+                Self::ChangeBooking { .. }
+                    | Self::ReplaceBooking { .. }
+                    | Self::AdoptBooking { .. }
+                    | Self::ErasePassenger { .. }
+            )
     }
 }

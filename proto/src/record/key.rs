@@ -7,6 +7,7 @@ use crate::machine::{Class, Topic};
 use crate::record::CityId;
 use crate::record::logins::Person;
 use crate::record::people::party::Party;
+use crate::record::people::passengers::PassengerId;
 use crate::slot::Slot;
 use crate::units::WallMs;
 use bytes::Buf;
@@ -80,6 +81,8 @@ pub enum Key {
     SharedBill(PaymentId),
     /// The copies of a rider's rides for later in another region. Needs feature level 4.
     DormantRides(RiderId, RegionId),
+    /// The secret that seals a passenger in archived rides. Needs feature level 4.
+    Passenger(PassengerId),
 }
 
 impl Key {
@@ -122,6 +125,7 @@ impl Key {
             Self::Payment(id) | Self::Refunds(id) | Self::PaymentDue(_, id) => id.slot(),
             Self::SharedBill(id) => id.slot(),
             Self::DormantRides(id, _) => id.slot(),
+            Self::Passenger(id) => id.booker.slot(),
             Self::Accounts(slot) | Self::Cursors(slot) => slot,
             Self::Contacts(party)
             | Self::Notes(party)
@@ -156,6 +160,7 @@ impl Key {
             | Self::Cursors(_)
             | Self::Due(..)
             | Self::Secret(_)
+            | Self::Passenger(_)
             | Self::Tombstone(_)
             | Self::Logins(_)
             | Self::TravelTimes(_)
@@ -251,6 +256,10 @@ impl Key {
                 let id = [&id.to_raw().to_be_bytes()[..], &region.get().to_be_bytes()].concat();
                 (DORMANT_RIDES, id)
             }
+            Self::Passenger(PassengerId { bucket, booker, number_hash }) => (
+                PASSENGER,
+                [bucket.to_be_bytes().into(), pair(booker.to_raw(), number_hash)].concat(),
+            ),
             Self::Secret(party) => (SECRET, party_bytes(party)),
             Self::Tombstone(party) => (TOMBSTONE, party_bytes(party)),
             Self::Logins(Person::Party(party)) => (LOGINS, party_bytes(party)),
@@ -319,6 +328,11 @@ impl Key {
             DORMANT_RIDES => {
                 Self::DormantRides(RiderId::from_raw(narrow(id)?), RegionId::new(short(id)?)?)
             }
+            PASSENGER => Self::Passenger(PassengerId {
+                bucket: short(id)?,
+                booker: RiderId::from_raw(narrow(id)?),
+                number_hash: narrow(id)?,
+            }),
             SECRET => Self::Secret(party(id)?),
             TOMBSTONE => Self::Tombstone(party(id)?),
             LOGINS => Self::Logins(Person::Party(party(id)?)),
@@ -399,6 +413,7 @@ const TRAVEL_TIMES: u8 = 50;
 const NOTES: u8 = 51;
 const SHARED_BILL: u8 = 52;
 const DORMANT_RIDES: u8 = 53;
+const PASSENGER: u8 = 60;
 
 fn party_bytes(party: Party) -> Vec<u8> {
     Key::of_party(party).to_bytes()
@@ -469,6 +484,7 @@ impl fmt::Debug for Key {
             Self::Contacts(party) => write!(f, "{party}/contacts"),
             Self::Notes(party) => write!(f, "{party}/notes"),
             Self::SharedBill(id) => write!(f, "{id}/shared"),
+            Self::Passenger(id) => write!(f, "{}/passenger.{:016x}", id.booker, id.number_hash),
             Self::DormantRides(id, region) => write!(f, "{id}/dormant.{region}"),
             Self::Stamps(person) => write!(f, "{person}/stamps"),
             Self::DeferredPersonCopy(person) => write!(f, "{person}/waiting"),

@@ -2,5 +2,6 @@
 
 pub mod notes;
 pub mod party;
+pub mod passengers;
 pub mod search;
 pub mod vehicle;

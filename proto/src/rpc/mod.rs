@@ -50,7 +50,7 @@ use crate::record::rides::trail::TrailPiece;
 use crate::record::rides::trip::{DriverCard, Ended, PastTrip};
 use crate::record::sos::incident::{RangeSet, SentEntries};
 use crate::record::wallet::WalletEntry;
-use crate::record::{Booking, CityId, Driver, Offer, Queue, Rider, Trip};
+use crate::record::{Booking, CityId, Driver, Offer, Phone, Queue, Rider, Trip};
 use crate::slot::Slot;
 use crate::tenant::Scope;
 use crate::units::{Point, WallMs};
@@ -761,6 +761,15 @@ Actors(ActorRequest) {
         node: NodeId,
         drivers: Vec<DriverId>,
     } -> Vec<LastPosition>, |request| Route::Node(request.node);
+    /// Returns the riders of a partition who have booked for a passenger, each with those bookings.
+    /// Needs feature level 4.
+    FindPassenger {
+        /// Any hash slot of the partition, to route the request.
+        slot: Slot,
+        scope: Scope,
+        /// The ways in which the passenger's number may have been written.
+        numbers: Vec<Phone>,
+    } -> BTreeMap<RiderId, Vec<BookingId>>, |request| Route::Slot(request.slot);
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

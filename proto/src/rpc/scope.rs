@@ -41,6 +41,7 @@ pub fn check(scope: Scope, request: &Request) -> Result<(), Refusal> {
         Request::Actors(request) => match request {
             Actor::ListRecords(it) => allow(scope.covers(it.query.scope)),
             Actor::FindPeople(it) => allow(scope.covers(it.scope)),
+            Actor::FindPassenger(it) => allow(scope.covers(it.scope)),
             Actor::GetAccounts(it) => allow(scope.covers(it.scope)),
             Actor::ReadDaybook(it) => allow(scope.covers(it.filter.scope)),
             Actor::Submit(it) => check_visible(it.command.subject()),

@@ -285,7 +285,8 @@ impl Writer {
         self.sign_in(&cal).await;
 
         let pickup_at = time(now_ms() + DAY_MS).to_string();
-        let later = json!({ "payment_method": "CASH", "pickup_at": pickup_at });
+        let guest = json!({ "name": "Bo", "phone": "+14105550142" });
+        let later = json!({ "payment_method": "CASH", "pickup_at": pickup_at, "passenger": guest });
         let later = self.book(&cal, at, later).await;
         // It opens or expires when its day has come.
         let later = format!("/v1/bookings/{}", later["booking_id"].as_str().unwrap());

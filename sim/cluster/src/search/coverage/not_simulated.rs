@@ -66,6 +66,11 @@ const TESTS: &[CoveringTest] = &[
         name: "a_lost_region_pays_its_wallet_rides_once_and_leaves_its_rides_for_later",
     },
     CoveringTest {
+        commands: &["ErasePassenger"],
+        file: "node/tests/it/passengers.rs",
+        name: "a_passenger_is_found_and_erased_by_their_number_and_the_booker_keeps_the_ride",
+    },
+    CoveringTest {
         commands: &["Restore"],
         file: "node/tests/it/phone_backup.rs",
         name: "another_region_restores_a_trip_only_from_its_drivers_unmodified_backup",
