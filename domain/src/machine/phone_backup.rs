@@ -12,6 +12,9 @@
 //! | unknown and too old | | the trip is stored as cancelled |
 //! | unknown | was erased since | the trip is stored as cancelled, without their data |
 //!
+//! A ride for later may have been adopted from a copy that is older than its trip. That trip then
+//! also replaces an expiry here, and a later trip whose rider is not aboard yet.
+//!
 //! A customer may have many deliveries at once, so their other bookings go on when a delivery is
 //! restored.
 //!
@@ -24,8 +27,8 @@ use crate::payments::payment;
 use crate::people::erasure;
 use crate::phone_backup::{self, Winner};
 use crate::replay::region_change;
-use crate::rides::booking::{self, restore};
-use crate::rides::trip::{self, Stamp};
+use crate::rides::booking::{self, reassign, restore, transfer};
+use crate::rides::trip::{self, Stamp, pickup};
 use crate::rides::{driver, rider};
 use crate::seeded_bugs::SeededBug;
 use proto::record::Reason;
@@ -101,14 +104,16 @@ impl Machine {
             }
             return self.merge_trip(at, booking, trip, effects);
         }
-        self.forget_transferred(booking.id, effects);
+        let predates_adoption =
+            effects.rules.copies_rides_for_later && self.predates_adoption(&booking, region);
+        self.forget_transferred(booking.id, predates_adoption, effects);
         let stamp = Stamp { at, region };
         if self.was_erased_after(Party::Rider(rider.id), booking.created_at) {
             erasure::anonymise_booking(&mut booking);
             erasure::anonymise_trip(&mut trip);
             return self.store_as_cancelled(stamp, booking, trip, effects);
         }
-        let is_outdated = self.is_outdated(at, &booking, &trip);
+        let is_outdated = self.is_outdated(at, &booking, &trip, predates_adoption);
         if !self.riders.contains_key(&rider.id) {
             self.store_rider(rider, effects);
         }
@@ -160,9 +165,24 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip)))
     }
 
+    /// Returns true if this region has adopted a booking without knowing of the trip in `copy`, nor of
+    /// any other trip from before.
+    fn predates_adoption(&self, copy: &Booking, here: RegionId) -> bool {
+        self.bookings.get(&copy.id).is_some_and(|known| {
+            transfer::version(copy) < transfer::version(known)
+                && reassign::trips(known).all(|trip| trip.region() == here)
+        })
+    }
+
     /// Returns true if it is too late to restore a trip: it is too old, its booking has ended, or a
     /// later trip has superseded it.
-    fn is_outdated(&self, at: WallMs, copy: &Booking, trip: &Trip) -> bool {
+    fn is_outdated(
+        &self,
+        at: WallMs,
+        copy: &Booking,
+        trip: &Trip,
+        predates_adoption: bool,
+    ) -> bool {
         let rider = self.riders.get(&trip.rider);
         let current = self.self_booked_ride(trip.rider).and_then(|booking| booking.trip);
         let booking_of = |trip| self.bookings.get(&self.trips.get(&trip)?.booking);
@@ -177,8 +197,13 @@ impl Machine {
         } else {
             [current, last]
         };
+        let yields = |other: &TripId| {
+            let other = self.trips.get(other).filter(|other| other.booking == copy.id);
+            predates_adoption && other.is_some_and(pickup::is_before_start)
+        };
+        let others = others.into_iter().flatten().filter(|other| !yields(other));
         known.is_some_and(|booking| booking.state.is_over())
-            || phone_backup::is_outdated(trip.id, others.into_iter().flatten(), at)
+            || phone_backup::is_outdated(trip.id, others, at)
     }
 
     /// Handles a trip that cannot be restored: stores it as cancelled, so that its driver is

@@ -90,12 +90,21 @@ impl Machine {
     }
 
     /// Removes the record of a booking that another region has served meanwhile, because a phone
-    /// brings back its trip.
-    pub(super) fn forget_transferred(&mut self, id: BookingId, effects: &mut Effects) {
+    /// brings back its trip. If this region has adopted it after that trip began, it may have expired
+    /// here in error.
+    pub(super) fn forget_transferred(
+        &mut self,
+        id: BookingId,
+        predates_adoption: bool,
+        effects: &mut Effects,
+    ) {
         let Some(known) = self.bookings.get(&id).filter(|known| known.transfer.is_some()) else {
             return;
         };
-        if known.state == BookingState::Scheduled || transfer::left_to(known).is_some() {
+        if known.state == BookingState::Scheduled
+            || transfer::left_to(known).is_some()
+            || known.state == BookingState::Expired && predates_adoption
+        {
             self.riders.edit(&known.rider).into_iter().for_each(|it| rider::finish(it, id));
             self.remove_booking(id, effects);
         }

@@ -71,7 +71,8 @@ pub(crate) struct Rules {
     /// A bill waits for the region of its wallet and for the one where its trip began, instead of
     /// being collected here in any case.
     pub(crate) shares_bills_across_regions: bool,
-    /// A ride for later moves its rider to the end of the change feed, instead of staying here.
+    /// A ride for later moves its rider to the end of the change feed, and its adopted copy yields
+    /// to a phone's trip, instead of staying here.
     pub(crate) copies_rides_for_later: bool,
     /// A driver keeps their former licence numbers, instead of only today's.
     pub(crate) keeps_former_licences: bool,

@@ -45,7 +45,7 @@ pub fn due(booking: &Booking) -> Option<WallMs> {
 }
 
 /// Changes the time that [`due`] returns.
-fn set_due(booking: &mut Booking, due_at: Option<WallMs>) {
+pub fn set_due(booking: &mut Booking, due_at: Option<WallMs>) {
     let interruption = booking.transfer.as_mut().and_then(|it| it.interruption.as_mut());
     if let Some((interruption, due_at)) = interruption.zip(due_at) {
         interruption.due_at = due_at;

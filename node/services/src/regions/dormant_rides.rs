@@ -15,12 +15,22 @@ use proto::record::command::Command;
 use proto::record::logins::Person;
 use proto::record::people::party::Party;
 use proto::record::regions::{DormantRides, Stamps};
-use proto::record::{Booking, BookingState, Key, Rider};
-use proto::{RegionId, RiderId};
+use proto::record::{Booking, Key, Rider};
+use proto::{GroupId, RegionId, RiderId};
 use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 
 /// How many riders' rides a node adopts at once.
 const CONCURRENT_ADOPTIONS_MAX: usize = 32;
+/// How long after a fence the last copies and most phones have arrived, in milliseconds.
+const AFTER_FENCE_MS: u64 = 15_000;
+
+/// The partitions in which nothing is left to adopt, until the table changes.
+#[derive(Debug, Default)]
+pub(super) struct Adopted {
+    table: RegionTable,
+    partitions: BTreeSet<GroupId>,
+}
 
 fn read<T: DeserializeOwned>(live: &LiveRecords, key: Key) -> Result<Option<T>, CodecError> {
     live.get(&key.to_bytes()).map(codec::decode).transpose()
@@ -55,13 +65,21 @@ impl RegionService {
         Ok(Some((id, DormantRides { cluster, position: stamps.position, sent_at, bookings })))
     }
 
-    /// Adopts the rides of fenced regions, in the partitions that this node leads. After a failure,
-    /// the next scan finds them again.
-    pub(super) async fn adopt_dormant_rides(&self, table: &RegionTable) {
+    /// Adopts the rides of fenced regions, in the partitions that this node leads. A partition is read
+    /// again only after a failure, or while copies may still be on their way.
+    pub(super) async fn adopt_dormant_rides(&self, table: &RegionTable, done: &mut Adopted) {
         if table.others(self.region).all(|(other, _)| table.newest_fence(other).is_none()) {
             return;
         }
+        if done.table != *table {
+            *done = Adopted { table: table.clone(), partitions: BTreeSet::new() };
+        }
+        // By then, a region that still runs has read its fence, and transfers its rides itself.
+        let has_all_copies = self.clock.wall().since(table.last_move()) >= AFTER_FENCE_MS;
         for group in self.led_partitions() {
+            if done.partitions.contains(&group) {
+                continue;
+            }
             let Ok(found) = select(&self.ledger, group, Machine::dormant_rides).await else {
                 continue;
             };
@@ -69,11 +87,14 @@ impl RegionService {
                 let Ok(Key::DormantRides(rider, from)) = Key::from_bytes(key) else { return None };
                 Some((rider, from, codec::decode(value).ok()?))
             });
-            let adopt = |(rider, from, rides)| async move {
-                let _tried_again_soon = self.adopt_rides(table, rider, from, rides).await;
-            };
-            let copies = stream::iter(copies.collect::<Vec<_>>());
-            copies.for_each_concurrent(CONCURRENT_ADOPTIONS_MAX, adopt).await;
+            let results: Vec<_> = stream::iter(copies.collect::<Vec<_>>())
+                .map(|(rider, from, rides)| self.adopt_rides(table, rider, from, rides))
+                .buffered(CONCURRENT_ADOPTIONS_MAX)
+                .collect()
+                .await;
+            if has_all_copies && results.iter().all(Result::is_ok) {
+                done.partitions.insert(group);
+            }
         }
     }
 
@@ -88,14 +109,9 @@ impl RegionService {
         let is_orphan = |booking: &mut Booking| {
             let city = booking.requirements.city;
             let fence = Fence(table.moved_at(city));
-            // A search may have found a driver since the copy was made. Their phone then brings the
-            // trip, and an adopted booking would end it.
-            let is_asleep = booking.state == BookingState::Scheduled
-                && schedule::due(booking).is_some_and(|due_at| due_at > fence.0);
-            let is_left = is_asleep && fence.covers_booking(booking);
             table.other_serving_region(self.region, city).is_none()
                 && table.fence(from, city) == Some(fence)
-                && (is_left || transfer::leaving_to(booking).is_some())
+                && (fence.covers_booking(booking) || transfer::leaving_to(booking).is_some())
                 && transfer::leaving_to(booking).is_none_or(|to| to == self.region)
         };
         let orphans = Vec::from_iter(rides.bookings.extract_if(.., is_orphan));
@@ -104,8 +120,13 @@ impl RegionService {
         }
         for mut booking in orphans {
             // The lost region will send it with the same version, and this one then knows it.
-            let epoch = table.moved_at(booking.requirements.city).0;
-            transfer::begin(&mut booking, self.region, epoch, self.clock.wall());
+            let moved_at = table.moved_at(booking.requirements.city);
+            transfer::begin(&mut booking, self.region, moved_at.0, self.clock.wall());
+            // Its search may have found a driver since the copy was made. Their phone's trip will
+            // win, so a second car would drive in vain.
+            if schedule::due(&booking).is_some_and(|due_at| due_at <= self.clock.wall()) {
+                schedule::set_due(&mut booking, Some(moved_at.plus_ms(AFTER_FENCE_MS)));
+            }
             let booking = self.adopt(booking).await?;
             tracing::info!(%booking, region = %from, "adopted a ride for later of a fenced region");
         }

@@ -4,6 +4,7 @@
 //! that a [fence] has made stale.
 
 use super::RegionService;
+use super::dormant_rides::Adopted;
 use super::replication::{ReplicationError, log_transition};
 use super::sealed::{BOOKINGS_PER_REQUEST_MAX, Copies};
 use crate::documents::regions::RegionTable;
@@ -112,6 +113,7 @@ impl RegionService {
         let mut scanned_at = self.clock.mono();
         let mut last_move = WallMs(0);
         let mut learned_at = None;
+        let mut adopted = Adopted::default();
         loop {
             sleep(SCAN_INTERVAL).await;
             let table = self.store.table();
@@ -127,7 +129,7 @@ impl RegionService {
                 continue;
             }
             scanned_at = now;
-            self.adopt_dormant_rides(&table).await;
+            self.adopt_dormant_rides(&table, &mut adopted).await;
             let Scan { backlogs, stale_searches } = self.scan(&table).await;
             let cancel = |booking| self.cancel_stale_search(booking);
             stream::iter(stale_searches)
