@@ -443,7 +443,8 @@ pub struct NewAdjustment {
     /// The amount, at least 1. All kinds but `RELEASE` and `WITHHOLD` need it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount_minor: Option<u64>,
-    /// The currency of the amount (ISO 4217).
+    /// The currency of the amount (ISO 4217): that of the driver's city, or one in which they have
+    /// a balance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub currency: Option<String>,
     /// The trip whose earnings are held. `RELEASE` and `WITHHOLD` need it.

@@ -77,8 +77,8 @@ pub struct DaybookRow {
     pub at_ms: u64,
     /// What the row records.
     pub outcome: DaybookOutcome,
-    /// The booking. `CREDIT`, `DEBIT`, `WITHHOLD` and `REDUCTION` concern only a driver, so they
-    /// lack it, its time and its rider.
+    /// The booking. A `CREDIT` or `DEBIT` of staff is about no ride, so it lacks the booking, its
+    /// time and its rider. So do a `WITHHOLD` and a `REDUCTION` after the rider's erasure.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub booking_id: Option<BookingId>,
     /// When it was made, in milliseconds since 1970.

@@ -12,12 +12,13 @@ use futures_util::future::join_all;
 use http_server::access;
 use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use http_server::paging::PageQuery;
+use http_server::problem::Problem;
 use http_server::reader::DataKind;
 use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
-use proto::record::payments::{PastAdjustment, Signature};
-use proto::rpc::{DriverAdjustments, GetAccounts};
+use proto::record::payments::{BalanceChange, PastAdjustment, Signature};
+use proto::rpc::{DriverAdjustments, GetAccounts, GetDriver};
 use proto::{DriverId, GroupId, WallMs};
 
 /// Number of partitions that are queried at the same time.
@@ -87,6 +88,15 @@ pub(crate) async fn adjust(
 ) -> Reply {
     let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
     let (change, reason) = validate::adjustment(sent.value)?;
+    if let BalanceChange::Post { adjustment, .. } = change {
+        // A driver who has changed their city may still be owed its currency.
+        let known = app.router.send(GetDriver { driver }, call.context()).await.value()?;
+        let own = app.documents.current().policy.load().of_city(known.city).tariff.currency;
+        if adjustment.currency != own && !known.balances.contains_key(&adjustment.currency) {
+            let rule = format!("must be {own}, or one in which the driver has a balance");
+            return Err(Problem::bad_request("currency", rule));
+        }
+    }
     let signature = Signature { by: call.author().to_owned(), reason };
     let command = Command::AdjustBalance { driver, change, signature };
     call.respond(

@@ -89,6 +89,10 @@ pub(crate) async fn settle(
     sent: JsonBody<NewSettlement>,
 ) -> Reply {
     let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
+    if payment.is_raise() {
+        let advice = "is a raise, whose amount is fixed; write it off, and raise the bill again";
+        return Err(Problem::bad_request("id", advice));
+    }
     let minor = sent.value.amount_minor;
     let reason = sent.value.reason.check("reason")?;
     tracing::info!(

@@ -11,7 +11,7 @@ use crate::http::openapi;
 use api::{DaybookGrouping, DaybookOutcome, DaybookPage, DaybookTotals};
 use axum::extract::State;
 use axum::response::IntoResponse;
-use domain::payments::daybook::{READ_MAX, Sums, merge};
+use domain::payments::daybook::{READ_MAX, Sums, merge, trip_and_collection};
 use domain::payments::totals::Days;
 use futures_util::future::try_join_all;
 use http_server::access;
@@ -22,12 +22,12 @@ use http_server::response::{Json, Reply};
 use jiff::tz::TimeZone;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
-use proto::record::daybook::{DaybookRows, Filter, Line, Position};
+use proto::record::daybook::{DaybookRows, Filter, Line, Position, Row};
 use proto::record::payments::Collection;
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Currency;
-use proto::rpc::{Context, GetDriver, GetRider, ReadDaybook};
-use proto::{DriverId, RiderId, Scope, Slot};
+use proto::rpc::{Context, GetDriver, GetRider, GetTrip, ReadDaybook};
+use proto::{BookingId, DriverId, RiderId, Scope, Slot};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -253,6 +253,23 @@ async fn names(
     Ok(names)
 }
 
+/// Returns the booking of a row, and its rider. A driver's partition knows only the trip of an
+/// adjustment, so that is read, unless its rider was erased.
+async fn booking(
+    app: &App,
+    context: Context,
+    row: &Row,
+) -> Result<Option<(BookingId, RiderId)>, Refusal> {
+    if !row.kind.is_adjustment() {
+        return Ok(Some((row.ride.booking, row.ride.rider)));
+    }
+    let (Some(trip), _) = trip_and_collection(row) else { return Ok(None) };
+    match app.router.send(GetTrip { trip }, context).await.result {
+        Err(refusal) if refusal.code == Code::TripNotFound => Ok(None),
+        found => found.map(|trip| Some((trip.booking, trip.rider))),
+    }
+}
+
 fn driver(line: &Line) -> Option<Party> {
     line.row.ride.trip.map(|(_, driver)| Party::Driver(driver))
 }
@@ -294,13 +311,18 @@ pub(crate) async fn rows(
     let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
     let DaybookRows { lines, next } = merge(read(&app, context, &requests).await?, limit.into());
     let names = names(&app, context, lines.iter().filter_map(driver).collect()).await?;
-    let view = |line: Line| {
+    let mut bookings = Vec::new();
+    for some in lines.chunks(CONCURRENCY) {
+        let found = try_join_all(some.iter().map(|line| booking(&app, context, &line.row)));
+        bookings.extend(found.await.map_err(incomplete_report)?);
+    }
+    let view = |(line, booking): (Line, _)| {
         let name = driver(&line).and_then(|driver| names.get(&driver).cloned());
-        views::row(call.reader(), line, name)
+        views::row(call.reader(), line, booking, name)
     };
     let page = DaybookPage {
         time_zone: report.time_zone,
-        rows: lines.into_iter().map(view).collect::<Result<_, _>>()?,
+        rows: lines.into_iter().zip(bookings).map(view).collect::<Result<_, _>>()?,
         next_cursor: next.map(format_position),
     };
     Ok(Json(call.reader().show_to_office(DataKind::Accounts, page)?).into_response())

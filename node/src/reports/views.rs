@@ -12,7 +12,7 @@ use proto::record::daybook::{Amounts, Line, Row, RowKind};
 use proto::record::payments::{AdjustmentKind, PastAdjustment};
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::PastTrip;
-use proto::{TripId, WallMs};
+use proto::{BookingId, RiderId, TripId, WallMs};
 
 pub(super) const fn kind(outcome: DaybookOutcome) -> RowKind {
     match outcome {
@@ -78,6 +78,7 @@ impl PersonLabel {
 pub(super) fn row(
     reader: Reader,
     line: Line,
+    booking: Option<(BookingId, RiderId)>,
     driver: Option<PersonLabel>,
 ) -> Result<api::DaybookRow, Refusal> {
     reader.require_office(DataKind::Accounts)?;
@@ -85,7 +86,7 @@ pub(super) fn row(
     let (trip_id, collection) = daybook::trip_and_collection(&row);
     let (cash_minor, office_cash_minor) = daybook::cash(&row);
     let Row { ride, kind, amounts, wait_s, distance_m, review, licensing, .. } = row;
-    let has_booking = !kind.is_adjustment();
+    let (booking_id, rider_id) = booking.unzip();
     let Amounts { total_minor, tax_minor, platform_minor, driver_minor, tip_minor } = amounts;
     let details = details.as_deref();
     let driven_at = trip_id.map_or(at, TripId::created_at);
@@ -93,16 +94,16 @@ pub(super) fn row(
     let licensing = licensing.as_deref().or_else(|| details?.licensing.as_ref());
     let car = licensing.filter(|_| driver.is_some());
     Ok(api::DaybookRow {
-        booked_at_ms: has_booking.then(|| ride.booking.created_at().0),
+        booked_at_ms: booking_id.map(|it| it.created_at().0),
         taken_by: licensing.and_then(|it| it.taken_by.clone()),
         plate: car.and_then(|it| non_empty(&it.plate)),
         driver_licence_number: driver_licence.flatten(),
         vehicle_licence_number: car.and_then(|it| it.vehicle_licence.clone()),
         at_ms: at.0,
         outcome: outcome(kind),
-        booking_id: has_booking.then_some(ride.booking),
+        booking_id,
         trip_id,
-        rider_id: has_booking.then_some(ride.rider),
+        rider_id,
         driver_id: ride.trip.map(|(_, driver)| driver),
         vehicle_type: ride.class,
         payment_method: collection.map(|it| it.name().to_owned()),
