@@ -12,6 +12,7 @@ use domain::seeded_bugs::SeededBug;
 use ledger::BoxFuture;
 use proto::RiderId;
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::Payment;
 use proto::record::command::{Command, Idempotency};
 use proto::record::payments::{Card, CashReceiver, Charge, Failure, PaymentState};
@@ -212,7 +213,7 @@ impl Processor {
             intent = self.call(|provider| provider.confirm(committed, payer)).await?;
         }
         let result = match intent.state {
-            IntentState::Succeeded => Charge::Paid,
+            IntentState::Succeeded => self.paid(&payment, intent.minor),
             IntentState::Declined(why) => Charge::Failed { attempt, why },
             IntentState::Authenticating(challenge) => {
                 let now = self.env.clock.wall();
@@ -250,9 +251,10 @@ impl Processor {
             replaces = Some(intent.reference);
         }
         let Payment { total_minor: minor, currency, attempt, .. } = payment;
-        // An intent that replaces a cancelled one needs a new idempotency key, or the provider
-        // would return the cancelled intent again.
-        let after = replaces.iter().map(|old| format!("-after-{old}")).collect::<String>();
+        // An intent that follows another needs a new idempotency key, or the provider would return
+        // that one again.
+        let former = replaces.as_ref().or(payment.fee_intent.as_ref());
+        let after = former.map(|old| format!("-after-{old}")).unwrap_or_default();
         let mut key = state.key(&format!("{}-{attempt}{after}", self.id));
         let confirms_early = self.env.seeded_bugs.has(SeededBug::ConfirmBeforeCommit);
         if confirms_early {
@@ -307,6 +309,7 @@ impl Processor {
             return Ok(None);
         }
         let found = self.call(|provider| provider.find(new.clone())).await?;
+        let found = found.filter(|intent| Some(&intent.reference) != payment.fee_intent.as_ref());
         Ok(found.filter(|intent| match intent.state {
             IntentState::Succeeded | IntentState::Processing => true,
             // Reuse an unpaid intent only if staff have not changed the bill, because the intent
@@ -325,6 +328,19 @@ impl Processor {
         } else {
             Ok(())
         }
+    }
+
+    /// Returns the result of a charge that has succeeded. An intent that the ledger did not create
+    /// can have another amount.
+    fn paid(&self, payment: &Payment, charged_minor: Option<u64>) -> Charge {
+        let can_change = self.id.is_bill() && (self.env.level)() >= Level::FOURTH;
+        let other = charged_minor.filter(|minor| *minor != payment.total_minor && can_change);
+        let Some(minor) = other else { return Charge::Paid };
+        warn!(
+            payment = %self.id, amount_minor = payment.total_minor, charged_minor = minor,
+            "card was charged another amount by a lost region or before a restore; correcting the bill"
+        );
+        Charge::PaidOther { minor }
     }
 
     async fn record_charge(&self, result: Charge) -> Result<Payment, Refusal> {
@@ -369,7 +385,9 @@ impl Processor {
         let Some(committed) = intent_of(&payment) else { return Ok(Progress::done(payment)) };
         let intent = self.call(|provider| provider.look_up(committed)).await?;
         match intent.state {
-            IntentState::Succeeded => Ok(Progress::done(self.record_charge(Charge::Paid).await?)),
+            IntentState::Succeeded => {
+                Ok(Progress::done(self.record_charge(self.paid(&payment, intent.minor)).await?))
+            }
             IntentState::Ready
             | IntentState::Declined(_)
             | IntentState::Authenticating(_)
@@ -433,7 +451,7 @@ impl Processor {
         request: SettleBill,
     ) -> Result<(), Refusal> {
         let SettleBill { minor, idempotency, extras_minor, .. } = request;
-        let payment = self.payment_to_correct().await?;
+        let payment = self.payment_to_reduce().await?;
         if let Some(idempotency) = idempotency
             && let Some(first) = self.store.previous_response(payment.payer, idempotency).await?
         {
@@ -547,7 +565,7 @@ impl Processor {
         state: &mut RetryState,
         idempotency: Option<Idempotency>,
     ) -> Result<Progress, Refusal> {
-        let payment = self.payment_to_correct().await?;
+        let payment = self.payment_to_reduce().await?;
         match payment.state {
             PaymentState::Paid => return Err(Code::PaymentSettled.into()),
             PaymentState::AwaitsRegion => return Err(Code::AwaitsRegion.into()),
@@ -574,7 +592,9 @@ impl Processor {
             let command =
                 Command::RecordCash { payment: self.id, intent: payment.intent, receiver };
             payment = self.store.propose_payment(self.id, idempotency, command).await?;
-        } else if payment.collection.cash_paid() != Some(true) {
+        }
+        // A repeat succeeds, but not a request that another payment has overtaken.
+        if payment.cash_receiver() != Some(receiver.unwrap_or_default()) {
             return Err(Code::PaymentSettled.into());
         }
         Ok(Progress::done(payment))

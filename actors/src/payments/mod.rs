@@ -21,7 +21,7 @@ use crate::infra::Infra;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, OnRepair, ReplySender};
 use collect::Progress;
-use domain::payments::payment::{deadline, set_breakdown};
+use domain::payments::payment::deadline;
 use domain::payments::provider::Provider;
 use ledger::Partitions;
 use parking_lot::Mutex;
@@ -261,23 +261,34 @@ fn needs_actor(store: &Store, id: PaymentId) -> bool {
 }
 
 impl Processor {
-    /// Reads the payment for a correction of its amount. One that was opened without its
-    /// breakdown gets that from its trip, which a command may no longer be able to read.
-    async fn payment_to_correct(&self) -> Result<Payment, Refusal> {
-        let mut payment = self.store.payment(self.id).await?;
-        if payment.breakdown.is_some() || !self.id.is_bill() || (self.env.level)() < Level::FOURTH {
-            return Ok(payment);
+    /// Returns the command that gives a payment from before feature level 4 its breakdown. That comes
+    /// from its trip, which a command may no longer be able to read.
+    async fn breakdown_command(
+        &self,
+        payment: &Payment,
+        refunds: Option<Refunds>,
+    ) -> Result<Option<Command>, Refusal> {
+        let known = payment.breakdown.or_else(|| refunds?.breakdown);
+        if known.is_some() || !self.id.is_bill() || (self.env.level)() < Level::FOURTH {
+            return Ok(None);
         }
         // The trip of an erased rider is gone, and with it the knowledge of its tax.
         let trip = self.store.read_one::<Trip>(Key::Trip(self.id.trip())).await?;
-        let Some(billed) = trip.and_then(|trip| Some(trip.bill?.breakdown())) else {
-            return Ok(payment);
-        };
-        if !payment.state.is_settled() {
-            let command = Command::SetBreakdown { payment: self.id, billed };
-            payment = self.store.propose_payment(self.id, None, command).await?;
+        Ok(trip.and_then(|trip| trip.bill).map(|bill| Command::SetBreakdown {
+            payment: Box::new(payment.clone()),
+            billed: bill.breakdown(),
+            refunds: refunds.map(Box::new),
+        }))
+    }
+
+    /// Reads the payment for a settlement or a write-off.
+    async fn payment_to_reduce(&self) -> Result<Payment, Refusal> {
+        let payment = self.store.payment(self.id).await?;
+        if !payment.state.is_settled()
+            && let Some(command) = self.breakdown_command(&payment, None).await?
+        {
+            return self.store.propose_payment(self.id, None, command).await;
         }
-        set_breakdown(&mut payment, billed);
         Ok(payment)
     }
 

@@ -51,7 +51,12 @@ impl Processor {
     /// also after later ones.
     async fn start_refund(&self, request: RefundPayment) -> Result<(Payment, Refunds), Refusal> {
         let RefundPayment { minor, extras_minor, idempotency, .. } = request;
-        let payment = self.payment_to_correct().await?;
+        let payment = self.store.payment(self.id).await?;
+        let is_refundable = payment.state == PaymentState::Paid
+            && !may_have_archived_refunds(&payment, self.env.clock.wall());
+        if is_refundable && let Some(command) = self.breakdown_command(&payment, None).await? {
+            self.store.propose::<Refunds>(None, command).await?;
+        }
         let command =
             Command::StartRefund { payment: Box::new(payment.clone()), minor, extras_minor };
         let started = self.store.propose::<Refunds>(idempotency, command).await?;
@@ -90,7 +95,7 @@ impl Processor {
     pub(super) async fn audit(&self, payment: &Payment) -> Result<(), Refusal> {
         let intent = intent_of(payment).filter(|_| payment.state == PaymentState::Paid);
         let Some(intent) = intent else { return Ok(()) };
-        let known = self.store.refunds(payment).await?.unwrap_or_else(|| no_refunds(payment));
+        let mut known = self.store.refunds(payment).await?.unwrap_or_else(|| no_refunds(payment));
         let returned = match self.call(|provider| provider.returned(intent)).await {
             Ok(returned) => returned,
             // The account is closed, so nothing changes there any more.
@@ -112,8 +117,10 @@ impl Processor {
             payment = %self.id, provider_totals = ?returned,
             "correcting refunds and disputes to match the provider"
         );
-        let breakdown = known.breakdown.or(self.payment_to_correct().await?.breakdown);
-        let command = Command::CorrectRefunds { known: Refunds { breakdown, ..known }, returned };
+        if let Some(command) = self.breakdown_command(payment, Some(known)).await? {
+            known.breakdown = self.store.propose::<Refunds>(None, command).await?.breakdown;
+        }
+        let command = Command::CorrectRefunds { known, returned };
         self.store.propose::<Refunds>(None, command).await.map(drop)
     }
 

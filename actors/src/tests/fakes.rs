@@ -58,6 +58,8 @@ pub(super) struct Fakes {
     pub(super) loses_wakes: AtomicBool,
     /// What the provider says has gone back to the payer of any payment.
     pub(super) returned: Mutex<Returned>,
+    /// The intent that the provider has for any payment, without this region.
+    pub(super) foreign_intent: Mutex<Option<Intent>>,
     pub(super) archive_lost_at: Mutex<Option<WallMs>>,
     /// While it is true, each missing key with a time may be in an unavailable archive database.
     pub(super) is_archive_down: AtomicBool,
@@ -84,6 +86,7 @@ impl Fakes {
             next_late_commit: Mutex::default(),
             loses_wakes: AtomicBool::new(false),
             returned: Mutex::default(),
+            foreign_intent: Mutex::default(),
             archive_lost_at: Mutex::default(),
             is_archive_down: AtomicBool::new(false),
             machine: Mutex::default(),
@@ -114,7 +117,7 @@ impl Fakes {
     fn current(&self) -> BoxFuture<'_, Result<Intent, ProviderError>> {
         let is_charged = self.charges.load(Relaxed) > 0;
         let state = if is_charged { IntentState::Succeeded } else { IntentState::Ready };
-        ok(Intent { reference: "pi_1".into(), state })
+        ok(Intent { reference: "pi_1".into(), state, minor: None })
     }
 }
 
@@ -248,7 +251,7 @@ impl Provider for Fakes {
         self.current()
     }
     fn find(&self, _: NewIntent) -> BoxFuture<'_, Result<Option<Intent>, ProviderError>> {
-        unimplemented!()
+        ok(self.foreign_intent.lock().clone())
     }
     fn set_card(&self, _: IntentRef, _: Card) -> BoxFuture<'_, Result<Intent, ProviderError>> {
         unimplemented!()

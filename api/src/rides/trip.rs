@@ -600,7 +600,7 @@ pub struct Receipt {
     /// lower it, but not for the driver, who does not learn of them.
     #[serde(default)]
     pub tax_minor: u64,
-    /// The platform's share, in minor units. Riders do not see it.
+    /// The platform's share, in minor units. It falls as `tax_minor` does. Riders do not see it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub platform_fee_minor: Option<u64>,
     /// The driver's share, in minor units. Riders do not see it.

@@ -109,6 +109,7 @@ struct IntentBody {
     id: String,
     status: String,
     amount: u64,
+    currency: Option<String>,
     client_secret: Option<String>,
     next_action: Option<NextActionBody>,
     last_payment_error: Option<ErrorBody>,
@@ -303,6 +304,7 @@ fn page_url(settings: &Settings, url: &str) -> Option<String> {
 
 /// Converts Stripe's payment intent to our [`Intent`].
 fn parse_intent(settings: &Settings, body: IntentBody) -> Result<Intent, ProviderError> {
+    let minor = body.currency.map(|it| from_stripe(body.amount, &it.to_ascii_uppercase()));
     let IntentBody { id, status, client_secret, next_action, last_payment_error, .. } = body;
     let state = match status.as_str() {
         "requires_confirmation" => IntentState::Ready,
@@ -316,7 +318,7 @@ fn parse_intent(settings: &Settings, body: IntentBody) -> Result<Intent, Provide
         "canceled" => IntentState::Cancelled,
         _ => return Err(unreadable()),
     };
-    Ok(Intent { reference: validate_id(id)?, state })
+    Ok(Intent { reference: validate_id(id)?, state, minor })
 }
 
 fn decline_reason(error: Option<ErrorBody>) -> Failure {
@@ -467,7 +469,11 @@ impl Stripe {
 
     pub(super) async fn look_up(&self, id: &str) -> Result<Intent, ProviderError> {
         if self.settings.closed {
-            return Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled });
+            return Ok(Intent {
+                reference: id.to_owned(),
+                state: IntentState::Cancelled,
+                minor: None,
+            });
         }
         let body = self.send(self.get(url_path!("payment_intents/{}", id), &[])).await?;
         parse_intent(&self.settings, body)
@@ -479,7 +485,7 @@ impl Stripe {
             Ok(intent) => Ok(intent),
             // Treat an intent that Stripe does not know as cancelled, since it cannot be charged.
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => {
-                Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled })
+                Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled, minor: None })
             }
             Err(error) => Err(error.into()),
         }

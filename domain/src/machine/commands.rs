@@ -13,7 +13,6 @@ use crate::people::{profile, rating};
 use crate::rides::booking::{self, reassign, transfer};
 use crate::rides::{driver, rider, street};
 use proto::record::command::{CarLocation, Command, Entity, Outcome};
-use proto::record::daybook::Amounts;
 use proto::record::people::notes::Note;
 use proto::record::people::party::Party;
 use proto::record::{Key, Queue};
@@ -246,10 +245,7 @@ impl Machine {
                 })
             }
             Command::RecordCharge { payment, result } => {
-                self.update_payment(payment, effects, |payment, _| {
-                    payment::record_charge(payment, result, at);
-                    Ok(())
-                })
+                self.record_charge(at, payment, result, effects)
             }
             Command::PayAgain { payment, cancelled } => {
                 self.pay_again(at, payment, cancelled.as_deref(), effects)
@@ -261,17 +257,14 @@ impl Machine {
                 let settlement = Settlement { minor, extras_minor: extras_minor.unwrap_or(0) };
                 self.settle_bill(at, payment, settlement, intent.as_deref(), effects)
             }
-            Command::SetBreakdown { payment, billed } => {
-                self.update_payment(payment, effects, |payment, _| {
-                    payment::set_breakdown(payment, billed);
-                    Ok(())
-                })
+            Command::SetBreakdown { payment, billed, refunds } => {
+                self.set_breakdown(&payment, billed, refunds.map(|it| *it), effects)
             }
             Command::RaiseBill { payment, minor, breakdown, reason } => {
                 self.raise_bill(at, &payment, Raise { minor, breakdown, reason }, effects)
             }
-            Command::DecideSharedBill { payment, billed_in } => {
-                self.decide_shared_bill(at, payment, billed_in, effects)
+            Command::DecideSharedBill { payment, billed_in, fee_intent } => {
+                self.decide_shared_bill(at, payment, billed_in, fee_intent, effects)
             }
             Command::DebitWallet { rider, trip, minor, currency } => {
                 self.update_wallet(at, rider, effects, |rider| {
@@ -308,7 +301,7 @@ impl Machine {
                 self.start_refund(at, &payment, minor, extras_minor, effects)
             }
             Command::SettleRefund { payment, number, refunded } => {
-                self.settle_refund(at, payment, number, refunded, Amounts::default(), effects)
+                self.settle_refund(at, payment, number, refunded, effects)
             }
             Command::CorrectRefunds { known, returned } => {
                 self.correct_refunds(at, known, returned, effects)

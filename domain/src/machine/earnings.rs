@@ -7,8 +7,7 @@ use crate::rides::driver;
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::Outcome;
 use proto::record::payments::{
-    Adjustment, BalanceChange, Collection, Earning, EarningKind, HOLDS_MAX, PastAdjustment,
-    Signature,
+    Adjustment, BalanceChange, Collection, Earning, HOLDS_MAX, PastAdjustment, Signature,
 };
 use proto::record::people::party::Party;
 use proto::record::rides::driver::Kyc;
@@ -16,9 +15,9 @@ use proto::record::rides::trip::Earned;
 use proto::record::{Ban, BanReason, Driver, Key};
 use proto::{Code, DriverId, TripId, WallMs, codec};
 
-/// Returns a trip with the way in which it is paid, if its earnings are held.
-fn hold_of(driver: &Driver, trip: TripId) -> Option<(TripId, Collection)> {
-    driver.holds.iter().find(|hold| hold.trip == trip).map(|hold| (trip, hold.collection))
+/// Returns how a trip is paid, if its earnings are held.
+fn collection_of(driver: &Driver, trip: TripId) -> Option<Collection> {
+    driver.holds.iter().find(|hold| hold.trip == trip).map(|hold| hold.collection)
 }
 
 impl Machine {
@@ -56,11 +55,12 @@ impl Machine {
     ) -> Outcome {
         let Earning { payment, driver: id, minor, is_collected, kind, .. } = earning;
         let driver = self.drivers.edit(&id).ok_or(Code::DriverNotFound)?;
+        let hold = collection_of(driver, payment.trip());
         if let Some((adjustment, posting)) = earnings::revise(driver, earning) {
             effects.list_adjustment(driver, adjustment, Some(payment.trip()), None);
-            // Without this kind, the payer's partition has put the reduction into its own row.
-            if kind == Some(EarningKind::Reduced) {
-                effects.append_adjustment_row(driver, adjustment, hold_of(driver, payment.trip()));
+            // Without a kind, the payer's partition has put the reduction into its own row.
+            if kind.is_some() {
+                effects.append_adjustment_row(driver, adjustment, Some(payment.trip()), hold);
             }
             self.post(id.slot(), adjustment.currency, posting);
         }
@@ -86,12 +86,12 @@ impl Machine {
             BalanceChange::Release(trip) | BalanceChange::Withhold(trip) => Some(trip),
             BalanceChange::Post { .. } => None,
         };
-        let hold = trip.and_then(|trip| hold_of(driver, trip));
+        let hold = trip.and_then(|trip| collection_of(driver, trip));
         let (adjustment, posting) = earnings::adjust(driver, change)?;
         if signature.is_some() {
             effects.list_adjustment(driver, adjustment, trip, signature);
             if effects.rules.lists_all_money {
-                effects.append_adjustment_row(driver, adjustment, hold);
+                effects.append_adjustment_row(driver, adjustment, trip, hold);
             }
         }
         self.post(id.slot(), adjustment.currency, posting);
@@ -121,9 +121,10 @@ impl Effects {
         &mut self,
         driver: &Driver,
         adjustment: Adjustment,
-        hold: Option<(TripId, Collection)>,
+        trip: Option<TripId>,
+        hold: Option<Collection>,
     ) {
-        if let Some(row) = daybook::adjustment_row(driver, adjustment, hold, self.time.at) {
+        if let Some(row) = daybook::adjustment_row(driver, adjustment, trip, hold, self.time.at) {
             self.append_daybook_row(self.time.at, &row);
         }
     }

@@ -16,7 +16,7 @@ use proto::record::command::{Entity, Outcome};
 use proto::record::daybook::{Amounts, RowKind};
 use proto::record::events::event::EventKind;
 use proto::record::payments::{
-    Account, Card, CashReceiver, Collection, Earning, EarningKind, PaymentState,
+    Account, Card, CashReceiver, Charge, Collection, Earning, EarningKind, PaymentState,
 };
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::{Currency, Fare};
@@ -182,6 +182,34 @@ impl Machine {
         self.update_payment(id, effects, |it, card| payment::pay_again(it, card, cancelled, at))
     }
 
+    /// Stores the result of an attempt to charge the card. If the card has paid another amount, that
+    /// becomes the price. The driver keeps their earnings, as after a refund.
+    pub(super) fn record_charge(
+        &mut self,
+        at: WallMs,
+        id: PaymentId,
+        result: Charge,
+        effects: &mut Effects,
+    ) -> Outcome {
+        if let Charge::PaidOther { minor } = result
+            && let Some(payment) = self.payments.edit(&id)
+            && matches!(payment.state, PaymentState::Processing | PaymentState::Failed(_))
+        {
+            let old = Price::of_payment(payment);
+            let new = old.with_total(accounts::signed(minor), old.parts.extras_minor);
+            (payment.total_minor, payment.billed_minor) = (minor, payment.billed_minor.max(minor));
+            payment.breakdown = payment.breakdown.map(|_| new.parts);
+            let ride = payment.ride();
+            let change = bill::change(old, new, Account::Receivable, Account::Corrections);
+            let amounts = self.post_change(id.slot(), ride.currency, change);
+            effects.append_daybook_row(at, &daybook::row(ride, RowKind::Correction, amounts));
+        }
+        self.update_payment(id, effects, |payment, _| {
+            payment::record_charge(payment, result, at);
+            Ok(())
+        })
+    }
+
     /// Gives up an unpaid amount.
     pub(super) fn write_off(
         &mut self,
@@ -213,6 +241,7 @@ impl Machine {
             return Err(Code::AwaitsRegion);
         }
         payment::record_cash(payment, intent, at)?;
+        payment.is_cash_kept = (receiver == CashReceiver::Driver).then_some(true);
         let payment = payment.clone();
         self.store_payment(&payment, Some(receiver), effects);
         Ok(Entity::Payment(Box::new(payment)))

@@ -8,7 +8,8 @@ use crate::seeded_bugs::SeededBug;
 use proto::record::command::{Entity, Outcome};
 use proto::record::daybook::{Amounts, RowKind};
 use proto::record::events::event::EventKind;
-use proto::record::payments::{Account, Collection, Returned, Ride};
+use proto::record::payments::{Account, Collection, PaymentState, Returned, Ride};
+use proto::record::pricing::fare::Breakdown;
 use proto::record::wallet::Cause;
 use proto::record::{Key, Payment, Refunds};
 use proto::{Code, PaymentId, WallMs, codec};
@@ -19,7 +20,7 @@ fn tax_minor(refunds: &Refunds) -> Option<u64> {
 }
 
 /// Adds up changes that leave the driver's earnings alone.
-fn sum<const N: usize>(changes: [Amounts; N]) -> Amounts {
+fn sum(changes: [Amounts; 2]) -> Amounts {
     changes.into_iter().fold(Amounts::default(), |all, it| Amounts {
         total_minor: all.total_minor + it.total_minor,
         tax_minor: all.tax_minor + it.tax_minor,
@@ -49,9 +50,6 @@ impl Machine {
         }
         let known = self.refunds.get(&id);
         let refunds = payment::start_refund(known, payment, minor, extras_minor, at)?;
-        let had_breakdown = known.is_none_or(|known| known.breakdown.is_some());
-        let kept =
-            if had_breakdown { Amounts::default() } else { self.take_back_kept_tax(&refunds) };
         self.refunds.insert(id, refunds);
         if payment.collection == Collection::Wallet
             && let Some(payer) = self.riders.edit(&payment.payer)
@@ -61,23 +59,18 @@ impl Machine {
             payer.wallet.overdrawn.retain(|overdraft| overdraft.payment != id);
         }
         if payment.card.is_none() {
-            return self.settle_refund(at, id, refunds.number, true, kept, effects);
-        }
-        if kept != Amounts::default() {
-            effects.append_daybook_row(at, &daybook::row(refunds.ride, RowKind::Correction, kept));
+            return self.settle_refund(at, id, refunds.number, true, effects);
         }
         Ok(Entity::Refunds(Box::new(refunds)))
     }
 
-    /// Stores the provider's decision about a refund, and posts one that it has made. `posted` is
-    /// added to its row, because an entry can write only one row for a ride.
+    /// Stores the provider's decision about a refund, and posts one that it has made.
     pub(super) fn settle_refund(
         &mut self,
         at: WallMs,
         id: PaymentId,
         number: u16,
         refunded: bool,
-        posted: Amounts,
         effects: &mut Effects,
     ) -> Outcome {
         let refunds = self.refunds.edit(&id).ok_or(Code::PaymentNotFound)?;
@@ -99,8 +92,7 @@ impl Machine {
             Account::Corrections
         });
         let amounts = self.post_returned(&before, &after, source, Account::Corrections);
-        effects
-            .append_daybook_row(at, &daybook::row(ride, RowKind::Refund, sum([posted, amounts])));
+        effects.append_daybook_row(at, &daybook::row(ride, RowKind::Refund, amounts));
         Ok(Entity::Refunds(Box::new(after)))
     }
 
@@ -114,21 +106,17 @@ impl Machine {
     ) -> Outcome {
         let id = known.payment;
         self.check_confirmed(id)?;
-        let mut before = self.refunds.get(&id).copied().unwrap_or(known);
-        let had_breakdown = before.breakdown.is_some();
-        before.breakdown = before.breakdown.or(known.breakdown);
+        let before = self.refunds.get(&id).copied().unwrap_or(known);
         let after = payment::reconcile_refunds(before, &known, returned);
         if after == before {
             return Ok(Entity::Refunds(Box::new(after)));
         }
-        let kept =
-            if had_breakdown { Amounts::default() } else { self.take_back_kept_tax(&before) };
         // The firm bears refunds and disputes in different accounts, so they are two changes.
         let between = Refunds { disputed_minor: before.disputed_minor, ..after };
         let refunds =
             self.post_returned(&before, &between, Account::Provider, Account::Corrections);
         let disputes = self.post_returned(&between, &after, Account::Provider, Account::Losses);
-        let amounts = sum([kept, refunds, disputes]);
+        let amounts = sum([refunds, disputes]);
         effects.append_daybook_row(at, &daybook::row(after.ride, RowKind::Correction, amounts));
         self.refunds.insert(id, after);
         let Refunds { refunded_minor, disputed_minor, .. } = after;
@@ -138,20 +126,52 @@ impl Machine {
         Ok(Entity::Refunds(Box::new(after)))
     }
 
-    /// Posts the tax and commission that refunds and disputes have kept while their payment had no
-    /// breakdown. Otherwise a dispute that is won now would post both a second time. Returns the
-    /// amounts for a row.
-    fn take_back_kept_tax(&mut self, refunds: &Refunds) -> Amounts {
-        let price = |it: Refunds| Price { total_minor: 0, ..Price::after_refunds(&it) };
-        let billed = price(Refunds { refunded_minor: 0, disputed_minor: 0, ..*refunds });
-        let refunded = price(Refunds { disputed_minor: 0, ..*refunds });
-        let left = price(*refunds);
+    /// Gives a payment from before feature level 4 its parts, so that the next correction can change
+    /// them. A paid one never changes, so its refunds get them. `archived` are those as the proposer
+    /// has read them.
+    pub(super) fn set_breakdown(
+        &mut self,
+        known: &Payment,
+        billed: Breakdown,
+        archived: Option<Refunds>,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let id = known.id;
+        if known.state != PaymentState::Paid {
+            let mut payment = self.payments.get(&id).ok_or(Code::PaymentNotFound)?.clone();
+            if payment.breakdown.is_none() {
+                payment.breakdown = Some(payment::breakdown(&payment, billed));
+                self.take_back_kept_tax(billed, &payment::no_refunds(&payment), effects);
+                self.payments.insert(id, payment.clone());
+            }
+            return Ok(Entity::Payment(Box::new(payment)));
+        }
+        let refunds = self.refunds.get(&id).copied().or(archived);
+        let mut refunds = refunds.unwrap_or_else(|| payment::no_refunds(known));
+        if refunds.breakdown.is_none() {
+            refunds.breakdown = Some(payment::breakdown(known, billed));
+            self.take_back_kept_tax(billed, &refunds, effects);
+            self.refunds.insert(id, refunds);
+        }
+        Ok(Entity::Refunds(Box::new(refunds)))
+    }
+
+    /// Posts the tax and commission that settlements, refunds and disputes have kept while their
+    /// payment had no breakdown. The books still have the parts that were `billed`.
+    fn take_back_kept_tax(&mut self, billed: Breakdown, refunds: &Refunds, effects: &mut Effects) {
+        let refunded = Price::after_refunds(&Refunds { disputed_minor: 0, ..*refunds }).parts;
+        let left = Price::after_refunds(refunds).parts;
         let (slot, currency) = (refunds.payment.slot(), refunds.currency);
         // No money moves, so the account that has borne the whole amount is on both sides.
         let steps = [(billed, refunded, Account::Corrections), (refunded, left, Account::Losses)];
-        sum(steps.map(|(old, new, bearer)| {
+        let amounts = sum(steps.map(|(old, new, bearer)| {
+            let [old, new] = [old, new].map(|parts| Price { total_minor: 0, parts });
             self.post_change(slot, currency, bill::change(old, new, bearer, bearer))
-        }))
+        }));
+        if amounts != Amounts::default() {
+            let row = daybook::row(refunds.ride, RowKind::Correction, amounts);
+            effects.append_daybook_row(effects.time.at, &row);
+        }
     }
 
     /// Posts a change of what has gone back to a payer, and returns the amounts for its row.

@@ -1,10 +1,11 @@
 //! Bills that one region cannot finish alone.
 //!
 //! **The trip began in another region.** That one may have ended it too, and lost only the
-//! response. The first region's bill stands. So this one posts its own, but holds the driver's
-//! earnings and the wallet's debit until it has asked. The question also ends the trip there, if it
-//! is still open, so the answer can never change. If the ride was billed there, this region
-//! reverses its postings. It refunds nothing, because both regions charge the same payment intent.
+//! response. The first region's bill stands. So this one posts its own, but takes nothing from a
+//! card or a wallet, and holds the driver's earnings, until it has asked. The question also ends the
+//! trip there, if it is still open, so the answer can never change. If the ride was billed there,
+//! this region reverses its postings, and has nothing to refund. If that region has charged only a
+//! fee, it gives the fee back before it answers.
 //!
 //! **The wallet is in another region.** That region then acts like a payment provider:
 //!
@@ -49,11 +50,13 @@ impl Machine {
         }
     }
 
-    /// Keeps the wallet here from paying a shared bill.
+    /// Keeps a card from paying a bill that may yet be reversed, and the wallet here from paying any
+    /// shared bill.
     pub(super) fn await_region(&self, payment: &mut Payment) {
-        let is_taken =
+        let Some(shared) = self.shared_bills.get(&payment.id) else { return };
+        let is_debited =
             payment.collection == Collection::Wallet && payment.state == PaymentState::Paid;
-        if is_taken && self.shared_bills.contains_key(&payment.id) {
+        if is_debited || payment.state == PaymentState::Processing && !shared.is_confirmed {
             (payment.state, payment.settled_at) = (PaymentState::AwaitsRegion, None);
         }
     }
@@ -79,6 +82,7 @@ impl Machine {
         at: WallMs,
         id: PaymentId,
         billed_in: Option<RegionId>,
+        fee_intent: Option<String>,
         effects: &mut Effects,
     ) -> Outcome {
         let Some(shared) = self.shared_bills.edit(&id).filter(|it| !it.is_confirmed) else {
@@ -86,7 +90,12 @@ impl Machine {
         };
         shared.is_confirmed = true;
         let is_wallet_here = shared.wallet_in.is_none();
-        let payment = self.payments.get(&id).unwrap_or(&shared.payment).clone();
+        let live = self.payments.edit(&id);
+        let payment = live.map_or(&shared.payment, |live| {
+            live.fee_intent = fee_intent;
+            live
+        });
+        let payment = payment.clone();
         if billed_in.is_some() && !self.seeded_bugs.has(SeededBug::BilledInBothRegions) {
             self.shared_bills.remove(&id);
             self.reverse(at, &payment, billed_in, effects);
@@ -98,7 +107,9 @@ impl Machine {
         if payment.state == PaymentState::Paid && !is_in_car {
             self.send_earning(&payment);
         } else if payment.state == PaymentState::AwaitsRegion && is_wallet_here {
-            self.end_wait_for_region(at, payment, PaymentState::Paid, effects);
+            let is_wallet = payment.collection == Collection::Wallet;
+            let state = if is_wallet { PaymentState::Paid } else { PaymentState::Processing };
+            self.end_wait_for_region(at, payment, state, effects);
         }
         Ok(Entity::Nothing)
     }
@@ -186,6 +197,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Payment {
         (payment.state, payment.settled_at) = (state, state.is_settled().then_some(at));
+        payment.tried_at = at;
         self.store_payment(&payment, Some(CashReceiver::Office), effects);
         payment
     }

@@ -85,6 +85,8 @@ impl Machine {
         payment: &Payment,
         friends: &[RiderId],
     ) -> Outcome {
+        // Like an unpaid bill, one that another region may replace has nothing to split yet.
+        self.check_confirmed(payment.id).map_err(|_| Code::SplitClosed)?;
         let refunds = self.refunds.get(&payment.id).copied();
         self.update_rider(payment.payer, |rider| {
             split::open(&mut rider.wallet, payment, refunds.as_ref(), friends, at)

@@ -47,42 +47,55 @@ impl Price {
         Self::new(refunds.paid_minor, refunds.breakdown).reduced(returned_minor, extras_minor)
     }
 
-    /// Returns the price less `minor`, of which `extras_minor` remove extras. The rest is taken
-    /// from all parts in proportion. No part ever rises, and all reach 0 together with the total.
+    /// Returns the price less `minor`, of which `extras_minor` remove extras. The rest comes off the
+    /// fare, and off other extras only once no fare is left, because the driver has laid those out.
+    /// No part ever rises, and all reach 0 together with the total.
     #[must_use]
     pub fn reduced(self, minor: u64, extras_minor: u64) -> Self {
-        let Breakdown { tax_minor, platform_minor, .. } = self.parts;
         debug_assert!(extras_minor <= minor.min(self.parts.extras_minor));
         let total_minor = self.total_minor.saturating_sub_unsigned(minor);
-        let before_minor = self.total_minor.unsigned_abs() - extras_minor;
-        let after_minor = total_minor.max(0).unsigned_abs();
-        // Each part is a share of what the parts before it have left, so rounding adds up.
-        let tax = share(tax_minor, after_minor, before_minor);
-        let (net_before, net_after) = (before_minor - tax_minor, after_minor - tax);
-        let platform = share(platform_minor, net_after, net_before);
-        let other_extras = self.parts.extras_minor - extras_minor;
-        let extras = share(other_extras, net_after - platform, net_before - platform_minor);
-        let parts = Breakdown { tax_minor: tax, platform_minor: platform, extras_minor: extras };
-        Self { total_minor, parts }
+        self.with_total(total_minor, self.parts.extras_minor - extras_minor)
+    }
+
+    /// Returns the price with another total, which has at most these extras. Tax and commission
+    /// change in proportion to the fare.
+    #[must_use]
+    pub fn with_total(self, total_minor: i64, extras_max_minor: u64) -> Self {
+        let old = self.parts;
+        let left_minor = total_minor.max(0).unsigned_abs();
+        let extras_minor = extras_max_minor.min(left_minor);
+        let old_fare = self.total_minor.unsigned_abs() - old.extras_minor;
+        let fare = left_minor - extras_minor;
+        // The commission is a share of what the tax has left, so rounding adds up.
+        let tax_minor = share(old.tax_minor, fare, old_fare);
+        let platform_minor = share(old.platform_minor, fare - tax_minor, old_fare - old.tax_minor);
+        Self { total_minor, parts: Breakdown { tax_minor, platform_minor, extras_minor } }
     }
 }
 
 /// Returns `part` times `new` over `old`, rounded half up.
 fn share(part: u64, new: u64, old: u64) -> u64 {
-    debug_assert!(part <= old && new <= old);
+    debug_assert!(part <= old);
     let doubled = 2 * u128::from(part) * u128::from(new) + u128::from(old);
     let rounded = doubled.checked_div(2 * u128::from(old)).unwrap_or(0);
-    u64::try_from(rounded).expect("it is at most `part`")
+    u64::try_from(rounded).expect("it is at most `new`")
 }
 
-/// Returns the tax in what a payer pays in the end. `None` for an uncorrected payment from before
-/// feature level 4, whose tax is that of its bill.
-pub fn tax_minor(payment: &Payment, refunds: Option<&Refunds>) -> Option<u64> {
+/// Returns the parts of what a payer pays in the end. `None` for an uncorrected payment from before
+/// feature level 4, whose parts are those of its bill.
+pub fn final_parts(payment: &Payment, refunds: Option<&Refunds>) -> Option<Breakdown> {
     match refunds.filter(|refunds| refunds.breakdown.is_some()) {
-        Some(refunds) => Some(Price::after_refunds(refunds).parts.tax_minor),
-        None if payment.state == PaymentState::WrittenOff => payment.breakdown.map(|_| 0),
-        None => payment.breakdown.map(|parts| parts.tax_minor),
+        Some(refunds) => Some(Price::after_refunds(refunds).parts),
+        None if payment.state == PaymentState::WrittenOff => {
+            payment.breakdown.map(|_| Breakdown::default())
+        }
+        None => payment.breakdown,
     }
+}
+
+/// Returns the tax of the [`final_parts`].
+pub fn tax_minor(payment: &Payment, refunds: Option<&Refunds>) -> Option<u64> {
+    final_parts(payment, refunds).map(|parts| parts.tax_minor)
 }
 
 /// What a change of a price does to the books.
@@ -127,6 +140,13 @@ mod tests {
         let with_toll = price(2_900, [400, 400, 500]);
         assert_eq!(with_toll.reduced(500, 500), price(2_400, [400, 400, 0]));
         assert_eq!(with_toll.reduced(1_700, 500), price(1_200, [200, 200, 0]));
+    }
+
+    #[test]
+    fn an_amount_that_names_no_part_comes_off_the_tolls_last() {
+        let with_toll = price(2_900, [400, 400, 500]);
+        assert_eq!(with_toll.reduced(1_200, 0), price(1_700, [200, 200, 500]));
+        assert_eq!(with_toll.reduced(2_600, 0), price(300, [0, 0, 300]));
     }
 
     proptest! {

@@ -17,6 +17,8 @@ use std::cmp::Reverse;
 /// Maximum number of rows that a partition reads for one request. They lie in some 20 segments of
 /// the archive.
 pub const READ_MAX: u16 = 4_096;
+/// Stands beside the driver in the row of an adjustment that is about no trip.
+const NO_TRIP: TripId = TripId::from_raw(0);
 
 /// Returns true if nothing in a booking's row can change any more. `trip` is its last trip. The
 /// driver of a ride in cash is released only after their report, so the row says whether the rider
@@ -106,12 +108,13 @@ pub const fn row(ride: Ride, kind: RowKind, amounts: Amounts) -> Row {
 }
 
 /// Returns the row of an adjustment that moves earnings between a driver and the firm. `None` for
-/// any other, which pays out or passes on what has its row already. `hold` names the trip of held
-/// earnings, and how that is paid.
+/// any other, which pays out or passes on what has its row already. `hold` says how the trip is
+/// paid, if its earnings are held.
 pub fn adjustment_row(
     driver: &Driver,
     adjustment: Adjustment,
-    hold: Option<(TripId, Collection)>,
+    trip: Option<TripId>,
+    hold: Option<Collection>,
     at: WallMs,
 ) -> Option<Row> {
     let kind = match adjustment.kind {
@@ -127,26 +130,24 @@ pub fn adjustment_row(
         | AdjustmentKind::CashKept
         | AdjustmentKind::Reversal => return None,
     };
-    let (trip, collection) = hold.unwrap_or((TripId::from_raw(0), Collection::External));
     let ride = Ride {
         booking: BookingId::generate(driver.id.slot(), at, driver.id.to_raw()),
         rider: RiderId::from_raw(0),
-        trip: Some((trip, driver.id)),
+        trip: Some((trip.unwrap_or(NO_TRIP), driver.id)),
         city: driver.city,
         class: driver.vehicle.kind,
-        collection,
+        collection: hold.unwrap_or(Collection::External),
         currency: adjustment.currency,
     };
     let driver_minor = earnings::owed_by(accounts::adjustment_posting(&adjustment).0);
     Some(row(ride, kind, Amounts { driver_minor, ..Amounts::default() }))
 }
 
-/// Returns the trip of a row, and how it is paid. A credit or a debit has neither.
+/// Returns the trip of a row, and how it is paid. A credit or a debit is not paid by a rider.
 pub fn trip_and_collection(row: &Row) -> (Option<TripId>, Option<Collection>) {
-    if matches!(row.kind, RowKind::Credit | RowKind::Debit) {
-        return (None, None);
-    }
-    (row.ride.trip.map(|(trip, _)| trip), Some(row.ride.collection))
+    let trip = row.ride.trip.map(|(trip, _)| trip).filter(|trip| *trip != NO_TRIP);
+    let is_paid = !matches!(row.kind, RowKind::Credit | RowKind::Debit);
+    (trip, is_paid.then_some(row.ride.collection))
 }
 
 /// Returns the cash that has come in with a row, and the office's part of it, in minor units.

@@ -42,6 +42,7 @@ pub fn revise(driver: &mut Driver, earning: Earning) -> Option<(Adjustment, Post
     let kind = match earning.kind {
         Some(EarningKind::CashKept) => AdjustmentKind::CashKept,
         Some(EarningKind::Reversed) => AdjustmentKind::Reversal,
+        Some(EarningKind::FeeReturned) => AdjustmentKind::Debit,
         Some(EarningKind::Reduced) | None if payment.is_bill() => {
             let mut holds = driver.holds.iter_mut();
             let hold = holds.find(|it| it.trip == payment.trip() && it.minor > minor)?;

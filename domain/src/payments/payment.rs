@@ -12,7 +12,7 @@
 //! command in the log wins, because a payment never returns to "waiting". A wallet pays at once, so
 //! it skips "processing".
 //!
-//! A wallet's payment can also wait for another region, as a
+//! A payment can also wait for another region, as a
 //! [`SharedBill`](proto::record::payments::SharedBill).
 //!
 //! A successful charge is accepted even if it belongs to an earlier attempt, because a payment
@@ -132,15 +132,16 @@ pub fn open(
         breakdown: None,
         raise_reason: None,
         billed_in: None,
+        fee_intent: None,
+        is_cash_kept: None,
     })
 }
 
-/// Gives a payment the parts of its amount, unless it has them. `billed` are those of its bill,
-/// which the office may have reduced since.
-pub fn set_breakdown(payment: &mut Payment, billed: Breakdown) {
+/// Returns the parts of a payment's amount. `billed` are those of its bill, which the office may
+/// have reduced since.
+pub(crate) fn breakdown(payment: &Payment, billed: Breakdown) -> Breakdown {
     let bill = Price { total_minor: payment.billed_minor.cast_signed(), parts: billed };
-    let reduction_minor = payment.billed_minor - payment.total_minor;
-    payment.breakdown.get_or_insert_with(|| bill.reduced(reduction_minor, 0).parts);
+    bill.reduced(payment.billed_minor - payment.total_minor, 0).parts
 }
 
 /// Returns the state in which the collection of a payment begins.
@@ -318,7 +319,10 @@ pub fn set_intent(payment: &mut Payment, intent: String, replaces: Option<&str>)
 /// only if the card was charged.
 pub fn record_charge(payment: &mut Payment, result: Charge, at: WallMs) {
     match (payment.state, result) {
-        (PaymentState::Processing | PaymentState::Failed(_), Charge::Paid) => {
+        (
+            PaymentState::Processing | PaymentState::Failed(_),
+            Charge::Paid | Charge::PaidOther { .. },
+        ) => {
             (payment.state, payment.settled_at) = (PaymentState::Paid, Some(at));
         }
         (PaymentState::Processing, Charge::Failed { attempt, why })
@@ -326,7 +330,7 @@ pub fn record_charge(payment: &mut Payment, result: Charge, at: WallMs) {
         {
             payment.state = PaymentState::Failed(why);
         }
-        (_, Charge::Paid | Charge::Failed { .. }) => {}
+        (_, Charge::Paid | Charge::PaidOther { .. } | Charge::Failed { .. }) => {}
     }
 }
 
@@ -468,8 +472,7 @@ pub fn start_refund(
     if known.is_some_and(|known| known.state == RefundState::Processing) {
         return Err(Code::RefundProcessing);
     }
-    let mut known = known.copied().unwrap_or_else(|| no_refunds(payment));
-    known.breakdown = known.breakdown.or(payment.breakdown);
+    let known = known.copied().unwrap_or_else(|| no_refunds(payment));
     let returned_minor = known.refunded_minor.saturating_add(known.disputed_minor);
     let left_minor = known.paid_minor.saturating_sub(returned_minor);
     let minor = minor.unwrap_or(left_minor);

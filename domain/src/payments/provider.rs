@@ -107,6 +107,8 @@ pub struct Intent {
     /// The provider's reference.
     pub reference: String,
     pub state: IntentState,
+    /// The amount. `None` if the provider no longer knows the intent.
+    pub minor: Option<u64>,
 }
 
 /// The state of a payment intent.

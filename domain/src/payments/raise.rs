@@ -78,6 +78,8 @@ pub fn open(
         objection: None,
         breakdown: Some(breakdown),
         raise_reason: Some(reason),
+        fee_intent: None,
+        is_cash_kept: None,
         ..*bill
     })
 }

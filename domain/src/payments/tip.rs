@@ -62,6 +62,8 @@ pub fn open(
         opened_at: now,
         breakdown: ride.breakdown.map(|_| Breakdown::default()),
         raise_reason: None,
+        fee_intent: None,
+        is_cash_kept: None,
         ..*ride
     };
     payment::begin_collection(&mut tip, now);

@@ -376,7 +376,10 @@ fn a_restored_trip_is_charged_where_it_ends() {
     let trip = model.assigned(ada(), Method::Card);
     model.carry(trip);
     model.complete(1, trip);
-    let payment: Payment = model.regions[1].read(Key::Payment(PaymentId::of(trip))).unwrap();
+    let payment = PaymentId::of(trip);
+    let stands = Command::DecideSharedBill { payment, billed_in: None, fee_intent: None };
+    model.commit(1, stands).unwrap().unwrap();
+    let payment: Payment = model.regions[1].read(Key::Payment(payment)).unwrap();
     assert_eq!((payment.state, payment.card), (PaymentState::Processing, Some(card())));
 }
 

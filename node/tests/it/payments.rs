@@ -68,7 +68,8 @@ impl FakeProvider {
 
     fn intent(&self, of: IntentRef) -> Result<Intent, ProviderError> {
         let number: usize = of.intent.parse().unwrap();
-        Ok(Intent { reference: of.intent, state: self.0.lock().intents[number].1.clone() })
+        let (minor, state) = self.0.lock().intents[number].clone();
+        Ok(Intent { reference: of.intent, state, minor: Some(minor) })
     }
 
     fn set(&self, of: &IntentRef, state: IntentState) {
@@ -111,7 +112,7 @@ impl Provider for FakeProvider {
         accounts.intents.push((new.minor, IntentState::Ready));
         accounts.payers.push(new.card.customer);
         let reference = (accounts.intents.len() - 1).to_string();
-        now(Ok(Intent { reference, state: IntentState::Ready }))
+        now(Ok(Intent { reference, state: IntentState::Ready, minor: Some(new.minor) }))
     }
     fn find(&self, _: NewIntent) -> ProviderFuture<'_, Option<Intent>> {
         now(Ok(None)) // These tests have one region, and restore no backup.
@@ -491,6 +492,8 @@ async fn a_false_report_of_unpaid_cash_is_corrected_in_one_step() {
     let path = format!("/v1/payments/{}/cash", text(&trip["payment_id"]));
     let paid = city.node.post(&path, &json!({ "received_by": "DRIVER" })).await.ok();
     assert_eq!((&paid["status"], &paid["payment_method"]), (&json!("PAID"), &json!("CASH")));
+    city.node.post(&path, &json!({ "received_by": "DRIVER" })).await.ok();
+    city.node.post(&path, &json!({})).await.problem(409, "PAYMENT_SETTLED");
     let owed = json!([{ "currency": "EUR", "balance_minor": -162, "held_minor": 0 }]);
     city.node.wait_for_field(&format!("/v1/drivers/{}", city.dee), "balances", owed).await;
     city.node.stop().await;

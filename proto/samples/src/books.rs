@@ -35,13 +35,14 @@ impl Price {
         self.total - self.tax - self.commission
     }
 
-    /// Takes off the `extras` as a whole, and the rest of `amount` from each part in proportion.
+    /// Takes off the `extras` as a whole, and the rest of `amount` from the fare. Only what the fare
+    /// cannot cover comes off the other extras.
     fn less(self, amount: i64, extras: i64) -> Self {
-        let old = Self { total: self.total - extras, extras: self.extras - extras, ..self };
-        let total = self.total - amount;
-        let tax = scale(old.tax, total.max(0), old.total);
-        let commission = scale(old.commission, total.max(0) - tax, old.total - old.tax);
-        let extras = scale(old.extras, total.max(0) - tax - commission, old.driver());
+        let (total, old_fare) = (self.total - amount, self.total - self.extras);
+        let extras = (self.extras - extras).min(total.max(0));
+        let fare = total.max(0) - extras;
+        let tax = scale(self.tax, fare, old_fare);
+        let commission = scale(self.commission, fare - tax, old_fare - self.tax);
         Self { total, tax, commission, extras }
     }
 }

@@ -442,6 +442,8 @@ pub fn payment() -> Payment {
         breakdown: None,
         raise_reason: None,
         billed_in: None,
+        fee_intent: None,
+        is_cash_kept: None,
     }
 }
 

@@ -677,12 +677,15 @@ commands! {
         text: String,
         booking: Option<BookingId>,
     } => Key::of_party(*party);
-    /// Gives an unpaid payment its breakdown, unless it has one. Needs feature level 4.
+    /// Gives an unpaid payment its breakdown, or the refunds of a paid one, unless they have it. The
+    /// outcome is that record. Needs feature level 4.
     SetBreakdown {
-        payment: PaymentId,
+        payment: Box<Payment>,
         /// The parts of its `billed_minor`.
         billed: Breakdown,
-    } => Key::Payment(*payment);
+        /// Its refunds, which may be in the archive.
+        refunds: Option<Box<Refunds>>,
+    } => Key::Payment(payment.id);
     /// Opens the payment of a raise, which is the outcome. Needs feature level 4.
     RaiseBill {
         /// The payment of the bill, which is in the archive.
@@ -697,6 +700,8 @@ commands! {
         payment: PaymentId,
         /// `None` for the bill of this region.
         billed_in: Option<RegionId>,
+        /// See [`Payment::fee_intent`].
+        fee_intent: Option<String>,
     } => Key::SharedBill(*payment);
     /// Pays a bill of another region from the wallet here. The outcome is the rider. A repeat
     /// changes nothing. Needs feature level 4.

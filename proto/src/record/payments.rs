@@ -200,7 +200,7 @@ pub enum PaymentState {
     WrittenOff,
     /// The bill was not charged at once. The payer can pay it, and the office can settle it.
     Waiting(Wait),
-    /// A wallet pays it as soon as another region responds: see [`SharedBill`].
+    /// A card or a wallet pays it as soon as another region responds: see [`SharedBill`].
     /// Needs feature level 4.
     AwaitsRegion,
 }
@@ -274,6 +274,12 @@ pub struct Payment {
     /// The region whose bill for the same ride stands. This one was reversed.
     /// Needs feature level 4.
     pub billed_in: Option<RegionId>,
+    /// The intent with which another region has charged a fee for this trip, and then refunded it.
+    /// It has the id of this payment, but does not pay it. Needs feature level 4.
+    pub fee_intent: Option<String>,
+    /// `Some(true)` if staff have recorded that the driver got the cash after all.
+    /// Needs feature level 4.
+    pub is_cash_kept: Option<bool>,
 }
 
 impl Payment {
@@ -298,6 +304,14 @@ impl Payment {
             (PaymentState::Paid, Some(_)) => Collection::Card,
             _ => self.collection,
         }
+    }
+
+    /// Returns who has received the money, if it was paid in cash.
+    pub fn cash_receiver(&self) -> Option<CashReceiver> {
+        // A driver's own report opens the payment as paid.
+        let is_drivers = self.is_cash_kept == Some(true) || self.settled_at == Some(self.opened_at);
+        let receiver = if is_drivers { CashReceiver::Driver } else { CashReceiver::Office };
+        (self.collection == Collection::CASH_PAID).then_some(receiver)
     }
 
     /// Returns the ride that it is for.
@@ -365,6 +379,8 @@ pub enum EarningKind {
     CashKept,
     /// Tax and commission of a cash ride, which the driver owes in another region instead.
     Reversed,
+    /// The driver's part of a fee that was refunded, because another region has billed the ride.
+    FeeReturned,
 }
 
 /// Who has received the cash for an unpaid payment. Needs feature level 4.
@@ -416,6 +432,11 @@ pub enum Charge {
     Failed {
         attempt: u16,
         why: Failure,
+    },
+    /// The card was charged with another amount than the bill's, by a region that is lost or before
+    /// a restore. Needs feature level 4.
+    PaidOther {
+        minor: u64,
     },
 }
 

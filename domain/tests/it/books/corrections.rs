@@ -3,14 +3,14 @@
 
 use super::firm::Firm;
 use crate::wallets::ada;
-use domain::payments::payment::{RAISE_TTL_MS, deadline, has_debt, set_breakdown};
+use domain::payments::payment::{RAISE_TTL_MS, deadline, has_debt};
 use proto::machine::Level;
 use proto::record::command::{Command, TripStep};
 use proto::record::payments::{
-    Account, BalanceChange, CashReceiver, Method, PaymentState, Returned, Wait,
+    Account, BalanceChange, CashReceiver, Charge, Method, PaymentState, Returned, Wait,
 };
 use proto::record::people::party::Party;
-use proto::record::{Key, Payment, Reason, Refunds};
+use proto::record::{Key, Payment, Reason};
 use proto::{Code, PaymentId};
 
 fn before_and_now<T>(scenario: impl Fn(&mut Firm) -> T) -> [T; 2] {
@@ -27,6 +27,16 @@ fn paid_ride(firm: &mut Firm) -> PaymentId {
     let bill = firm.take_ride(Method::Card, 0);
     firm.charge(bill, true);
     bill
+}
+
+/// Raises the level, and gives the last bill its breakdown, as a proposer does before a correction.
+fn upgrade(firm: &mut Firm) {
+    firm.level = Level::KNOWN;
+    let payment = Box::new(firm.payment(firm.bill()));
+    let billed = firm.trip().bill.unwrap().breakdown();
+    let command = Command::SetBreakdown { payment, billed, refunds: None };
+    firm.does(command.clone());
+    firm.does(command);
 }
 
 #[test]
@@ -166,11 +176,8 @@ fn a_ride_of_level_3_is_refunded_with_its_tax_and_no_earlier_row_changes() {
     let mut firm = Firm::at(Level::THIRD);
     let bill = paid_ride(&mut firm);
     let rows = firm.rows();
-    firm.level = Level::KNOWN;
-    // The proposer brings the breakdown from the trip.
-    let mut payment = Box::new(firm.payment(bill));
-    set_breakdown(&mut payment, firm.trip().bill.unwrap().breakdown());
-    firm.completes(Command::StartRefund { payment, minor: None, extras_minor: None }).unwrap();
+    upgrade(&mut firm);
+    firm.refund(bill, 642, 0).unwrap();
     assert_eq!((firm.report(), firm.receipt_tax(bill)), ([0, 0, 0, 480], Some(0)));
     assert!(firm.rows().starts_with(&rows));
 }
@@ -181,21 +188,18 @@ fn a_refund_and_a_dispute_of_level_3_give_up_their_tax_at_the_next_correction() 
         let mut firm = Firm::at(Level::THIRD);
         let bill = paid_ride(&mut firm);
         firm.refund(bill, 214, 0).unwrap();
-        let dispute = |firm: &mut Firm, breakdown, disputed_minor| {
-            let known = Refunds { breakdown, ..firm.read(Key::Refunds(bill)).unwrap() };
+        let dispute = |firm: &mut Firm, disputed_minor| {
+            let known = firm.read(Key::Refunds(bill)).unwrap();
             let returned = Returned { refunded_minor: 214, disputed_minor };
             firm.does(Command::CorrectRefunds { known, returned });
         };
-        dispute(&mut firm, None, 214);
+        dispute(&mut firm, 214);
         assert_eq!(firm.report(), [214, 42, 120, 480]);
-        firm.level = Level::KNOWN;
-        let breakdown = firm.trip().bill.map(|bill| bill.breakdown());
+        upgrade(&mut firm);
         if is_won {
-            dispute(&mut firm, breakdown, 0);
+            dispute(&mut firm, 0);
         } else {
-            let payment = Box::new(Payment { breakdown, ..firm.payment(bill) });
-            firm.completes(Command::StartRefund { payment, minor: None, extras_minor: None })
-                .unwrap();
+            firm.refund(bill, 214, 0).unwrap();
         }
         let accounts = [Account::Tax, Account::Losses].map(|it| firm.account(it));
         let expected =
@@ -207,11 +211,39 @@ fn a_refund_and_a_dispute_of_level_3_give_up_their_tax_at_the_next_correction() 
 #[test]
 fn an_unpaid_bill_of_level_3_is_settled_with_its_tax() {
     let mut firm = Firm::at(Level::THIRD);
-    let payment = declined_ride(&mut firm, 0);
-    firm.level = Level::KNOWN;
-    firm.does(Command::SetBreakdown { payment, billed: firm.trip().bill.unwrap().breakdown() });
+    declined_ride(&mut firm, 0);
+    upgrade(&mut firm);
     firm.settle(321, 0).unwrap();
     assert_eq!(firm.report(), [321, 21, 60, 240]);
+}
+
+#[test]
+fn a_settlement_of_level_3_gives_up_its_tax_at_the_next_correction() {
+    for is_paid in [true, false] {
+        let mut firm = Firm::at(Level::THIRD);
+        let payment = declined_ride(&mut firm, 0);
+        firm.settle(321, 0).unwrap();
+        firm.does(Command::PayAgain { payment, cancelled: None });
+        firm.charge(payment, is_paid);
+        upgrade(&mut firm);
+        assert_eq!(firm.report(), [321, 21, 60, 240]);
+        if is_paid { firm.refund(payment, 321, 0) } else { firm.settle(0, 0) }.unwrap();
+        assert_eq!([Account::Tax, Account::Revenue].map(|it| firm.account(it)), [0, 0]);
+    }
+}
+
+#[test]
+fn a_card_that_has_paid_another_amount_sets_the_price() {
+    for (minor, report) in [(321, [321, 21, 60, 480]), (1_284, [1_284, 84, 240, 480])] {
+        let mut firm = Firm::at(Level::KNOWN);
+        let payment = firm.take_ride(Method::Card, 0);
+        let result = Charge::PaidOther { minor };
+        firm.completes(Command::RecordCharge { payment, result }).unwrap();
+        let accounts = [Account::Provider, Account::Drivers].map(|it| firm.account(it));
+        assert_eq!((firm.report(), accounts), (report, [report[0], -480]));
+        firm.refund(payment, minor, 0).unwrap();
+        assert_eq!(firm.report(), [0, 0, 0, 480]);
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ use super::firm::{FUNDS_MINOR, Firm};
 use crate::wallets::ada;
 use domain::machine::Machine;
 use domain::phone_backup::{driver_copy, ride_copy};
+use domain::rides::booking::transfer;
 use domain::seeded_bugs::SeededBugs;
 use proto::machine::Level;
 use proto::record::command::{Command, RiderChanges, TripStep};
@@ -13,8 +14,8 @@ use proto::record::payments::{Account, Collection, Debit, Method, PaymentState};
 use proto::record::people::party::Party;
 use proto::record::regions::{DormantRides, Stamps};
 use proto::record::rides::booking::{Schedule, Terms};
-use proto::record::{Booking, Initiator, Key};
-use proto::{Code, RegionId, WallMs};
+use proto::record::{Booking, BookingState, Initiator, Key, Offer, TripState};
+use proto::{Code, DriverId, OfferId, RegionId, RiderId, WallMs};
 use samples::{booking_id, dee, nth_offer};
 
 /// Returns two regions that both have a ride which has started in the first.
@@ -48,7 +49,7 @@ fn twice(firm: &mut Firm, command: &Command) {
 }
 
 fn decide(firm: &mut Firm, billed_in: Option<RegionId>) {
-    twice(firm, &Command::DecideSharedBill { payment: firm.bill(), billed_in });
+    twice(firm, &Command::DecideSharedBill { payment: firm.bill(), billed_in, fee_intent: None });
 }
 
 /// Without the feature `seeded-bugs`, the second case is like the first.
@@ -76,13 +77,35 @@ fn a_ride_that_ends_in_both_regions_is_paid_and_earned_once() {
 }
 
 #[test]
-fn earnings_are_held_and_nothing_is_refunded_until_the_first_region_has_responded() {
-    let [_, mut second] = restored(Method::Card, Level::KNOWN, SeededBugs::default());
-    finish(&mut second, Method::Card);
-    assert_eq!(second.account(Account::Held), -480);
+fn no_card_is_charged_and_earnings_are_held_until_the_first_region_has_responded() {
+    for method in [Method::Card, Method::Cash] {
+        let [_, mut second] = restored(method, Level::KNOWN, SeededBugs::default());
+        let payment = second.bill();
+        second.end(0);
+        if method == Method::Cash {
+            second.step(TripStep::Cash { paid: false });
+            second.does(Command::PayAgain { payment, cancelled: None });
+        }
+        second.release();
+        assert_eq!(second.payment(payment).state, PaymentState::AwaitsRegion);
+        assert_eq!(second.account(Account::Held), -480);
+        decide(&mut second, None);
+        second.charge(payment, true);
+        let accounts = [Account::Provider, Account::Held, Account::Drivers];
+        assert_eq!(accounts.map(|it| second.account(it)), [642, 0, -480]);
+    }
+}
+
+#[test]
+fn cash_is_neither_refunded_nor_split_until_the_first_region_has_responded() {
+    let [_, mut second] = restored(Method::Cash, Level::KNOWN, SeededBugs::default());
+    finish(&mut second, Method::Cash);
+    let payment = Box::new(second.payment(second.bill()));
+    let split = Command::SplitFare { payment, friends: vec![RiderId::of_name("bob")] };
+    assert_eq!(second.apply(split.clone()), Err(Code::SplitClosed));
     assert_eq!(second.refund(second.bill(), 100, 0), Err(Code::AwaitsRegion));
     decide(&mut second, None);
-    assert_eq!([Account::Held, Account::Drivers].map(|it| second.account(it)), [0, -480]);
+    second.does(split);
     second.refund(second.bill(), 100, 0).unwrap();
 }
 
@@ -178,4 +201,50 @@ fn a_delayed_copy_brings_no_cancelled_ride_back() {
     let booked = [copy];
     assert_eq!([receive(1, &booked), receive(2, &[]), receive(1, &booked)], [1, 0, 0]);
     assert_eq!(second.read::<Booking>(Key::Booking(booking_id(1))), None, "a copy is not served");
+}
+
+/// The copy is from before the first region's driver accepted. The second region adopts it, and
+/// searches, until that driver's phone arrives.
+#[test]
+fn a_phones_trip_replaces_what_has_become_of_an_adopted_copy_unless_its_rider_is_aboard() {
+    let (two, eve) = (RegionId::new(2).unwrap(), DriverId::of_name("eve"));
+    let (booking, other_trip) = (booking_id(1), samples::trip_id(2).made_in(two));
+    let offer =
+        Offer { id: OfferId::from_raw(nth_offer(1).id.to_raw() + 1), driver: eve, ..nth_offer(1) };
+    let [offered, _, _, assigned, _, started, _] = samples::ride(&offer, other_trip);
+    let expired = Command::ExpireBooking { booking, attempts: Vec::new() };
+    let cases = [
+        (vec![], TripState::InProgress),
+        (vec![expired], TripState::InProgress),
+        (vec![offered.clone(), assigned.clone()], TripState::InProgress),
+        (vec![offered, assigned, started], TripState::Cancelled),
+    ];
+    for (meanwhile, state) in cases {
+        let [mut first, mut second] = [(); 2].map(|()| Firm::at(Level::KNOWN));
+        let schedule = Some(Schedule { pickup_at: TOMORROW, due_at: Some(WallMs(0)) });
+        first.does(samples::create_booking(booking, ada(), Terms { schedule, ..samples::terms() }));
+        let mut dormant =
+            Machine::dormant_copy(first.read(Key::Booking(booking)).unwrap()).unwrap();
+        first.ride = 1;
+        for command in samples::ride(&nth_offer(1), first.trip_id()).into_iter().take(6) {
+            first.does(command);
+        }
+
+        (second.ride, second.now) = (1, first.now);
+        transfer::begin(&mut dormant, two, first.now.0, first.now);
+        second.does(Command::AdoptBooking { booking: Box::new(dormant) });
+        second.does(Command::OpenBooking { booking, is_served: true });
+        meanwhile.iter().for_each(|command| _ = second.does(command.clone()));
+        let copy =
+            ride_copy(first.rider(), first.read(Key::Booking(booking)).unwrap(), first.trip());
+        second.does(Command::Restore { copy: Box::new(copy), region: two });
+        assert_eq!(second.trip().state, state, "{meanwhile:?}");
+        let now: Booking = second.read(Key::Booking(booking)).unwrap();
+        let serving = if state.is_over() { other_trip } else { first.trip_id() };
+        assert!(
+            matches!(now.state, BookingState::Assigned { trip, .. } if trip == serving),
+            "{now:?}"
+        );
+        assert!(second.rider().bookings().eq([booking]));
+    }
 }

@@ -12,10 +12,10 @@ use domain::payments::{payment, wallet};
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
-use proto::record::payments::{Debit, SharedBill};
+use proto::record::payments::{Debit, Earning, EarningKind, PaymentState, SharedBill};
 use proto::record::rides::trip::{Earned, Ended};
 use proto::record::{Payment, Reason, Rider, Trip, TripState};
-use proto::rpc::{GetTrip, SettleTrip};
+use proto::rpc::{GetPayments, GetTrip, RefundPayment, SettleBill, SettleTrip};
 use proto::{PaymentId, RegionId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,15 +40,21 @@ fn question(shared: &SharedBill) -> (RegionId, BillQuestion) {
     )
 }
 
+/// Returns true if this region has charged a fee for a trip that was driven in another one.
+fn has_fee_for_ride(trip: &Trip, claimed: Ended) -> bool {
+    trip.state == TripState::Cancelled
+        && claimed.state == TripState::Completed
+        && payment::is_charged(trip)
+}
+
 /// Returns the region whose bill stands in place of the one that `from` has claimed. `trip` is the
-/// record of the region where it began, and is over. A fee never replaces the bill of a ride.
-fn billed_in(trip: &Trip, claimed: Ended, from: RegionId) -> Option<RegionId> {
+/// record of the region where it began, and is over.
+fn billed_in(trip: &Trip, from: RegionId) -> Option<RegionId> {
     let last = trip.transitions.last()?;
-    let is_completed = trip.state == TripState::Completed;
-    let is_billed_by_third = last.reason == Some(Reason::Settled) && is_completed;
+    let is_billed_by_third =
+        last.reason == Some(Reason::Settled) && trip.state == TripState::Completed;
     let has_bill = payment::is_charged(trip) || is_billed_by_third;
-    let outranks = is_completed || claimed.state != TripState::Completed;
-    Some(last.region).filter(|region| has_bill && outranks && *region != from)
+    Some(last.region).filter(|region| has_bill && *region != from)
 }
 
 impl RegionService {
@@ -112,15 +118,20 @@ impl RegionService {
     }
 
     async fn store_answer(&self, payment: PaymentId, answer: BillAnswer) -> Result<(), Refusal> {
-        let command = match answer {
-            BillAnswer::BilledIn(billed_in) => Command::DecideSharedBill { payment, billed_in },
-            BillAnswer::Debit(result) => Command::RecordDebit { payment, result },
-        };
-        self.submit(command).await?;
-        if let BillAnswer::BilledIn(Some(region)) = answer {
-            tracing::info!(%payment, %region, "reversed a bill that another region has made too");
+        let decide =
+            |billed_in, fee_intent| Command::DecideSharedBill { payment, billed_in, fee_intent };
+        match answer {
+            BillAnswer::BilledIn(None) => self.submit(decide(None, None)).await,
+            BillAnswer::BilledIn(Some(region)) => {
+                self.submit(decide(Some(region), None)).await?;
+                tracing::info!(%payment, %region, "reversed a bill that another region has made too");
+                Ok(())
+            }
+            BillAnswer::FeeRefunded(intent) => self.submit(decide(None, Some(intent))).await,
+            BillAnswer::Debit(result) => {
+                self.submit(Command::RecordDebit { payment, result }).await
+            }
         }
-        Ok(())
     }
 
     /// Answers a question of the region `from`. `None` if that must ask again.
@@ -131,7 +142,11 @@ impl RegionService {
     ) -> Option<BillAnswer> {
         match question {
             BillQuestion::Claim(ended) => match self.end_claimed_trip(from, ended).await {
-                Ok(trip) => Some(BillAnswer::BilledIn(billed_in(&trip, ended, from))),
+                Ok(trip) if has_fee_for_ride(&trip, ended) => {
+                    let intent = self.return_fee(PaymentId::of(trip.id)).await.ok()?;
+                    Some(intent.map_or(BillAnswer::BilledIn(None), BillAnswer::FeeRefunded))
+                }
+                Ok(trip) => Some(BillAnswer::BilledIn(billed_in(&trip, from))),
                 Err(refusal) if refusal.code == Code::TripNotFound => {
                     Some(BillAnswer::BilledIn(None))
                 }
@@ -148,6 +163,36 @@ impl RegionService {
                 }))
             }
         }
+    }
+
+    /// Takes a fee back, also from its driver. Each step can be repeated. Returns the intent with
+    /// which a card has paid it.
+    async fn return_fee(&self, payment: PaymentId) -> Result<Option<String>, Refusal> {
+        let read = GetPayments { slot: payment.slot(), payments: vec![payment] };
+        let found = self.router.send(read, self.context()).await.result?.pop();
+        let fee = found.map(|it| it.payment).filter(|it| it.state != PaymentState::WrittenOff);
+        let Some(fee) = fee else { return Ok(None) };
+        let (idempotency, extras_minor) = (None, None);
+        if fee.state != PaymentState::Paid {
+            // This is refused while the card is being charged.
+            let settle = SettleBill { payment, minor: 0, idempotency, extras_minor };
+            self.router.send(settle, self.context()).await.result?;
+            return Ok(None);
+        }
+        let refund = RefundPayment { payment, minor: None, idempotency, extras_minor };
+        if let Err(refusal) = self.router.send(refund, self.context()).await.result
+            && !matches!(refusal.code, Code::RefundTooLarge | Code::RefundTooLate)
+        {
+            return Err(refusal);
+        }
+        let kind = Some(EarningKind::FeeReturned);
+        let earning = Earning { is_collected: false, kind, ..fee.earning() };
+        match self.submit(Command::ApplyEarning { earning }).await {
+            Err(refusal) if refusal.code != Code::DriverNotFound => return Err(refusal),
+            Ok(()) | Err(_) => {}
+        }
+        tracing::info!(%payment, "refunded a fee for a ride that another region has billed");
+        Ok(fee.intent)
     }
 
     /// Returns a trip once it is over here, and can get no further bill.

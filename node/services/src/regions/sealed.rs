@@ -151,11 +151,13 @@ pub(super) enum BillQuestion {
 }
 
 /// The answer to a [`BillQuestion`]. A repeated question gets the same. Needs feature level 4.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum BillAnswer {
     /// The region whose bill stands. `None` for that of the sender.
     BilledIn(Option<RegionId>),
     Debit(Debit),
+    /// The sender's bill stands, and the receiver has refunded a fee that this intent had paid.
+    FeeRefunded(String),
 }
 
 impl Copies {
@@ -337,7 +339,11 @@ mod tests {
         let response =
             CopiesResponse { number, cluster: 77, documents, adopted, wallets, bills: None };
         check_one("node/copies_response.hex", response);
-        let answers = vec![BillAnswer::BilledIn(Some(from)), BillAnswer::Debit(Debit::Covered)];
+        let answers = vec![
+            BillAnswer::BilledIn(Some(from)),
+            BillAnswer::Debit(Debit::Covered),
+            BillAnswer::FeeRefunded("pi_1".into()),
+        ];
         check("node/bill_answer.hex", each_variant(answers));
     }
 }

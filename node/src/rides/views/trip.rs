@@ -388,13 +388,13 @@ pub(crate) fn receipt(
     let ride = find(PaymentId::of(trip.id));
     let tip = find(PaymentId::of_tip(trip.id));
     let refunds = ride.and_then(|it| it.refunds).filter(|_| relation != Relation::Driver);
-    let reduced = ride.map(|it| &it.payment).filter(|it| it.total_minor < it.billed_minor);
     let billed_minor = trip.bill.map_or(0, |bill| bill.total_minor());
+    let reduced = ride.map(|it| &it.payment).filter(|it| it.total_minor != billed_minor);
     let driver_minor =
         trip.bill.map(|bill| reduced.map_or(bill.driver_minor(), |it| it.driver_minor));
     let parts = ride.and_then(|it| it.payment.breakdown).or_else(|| Some(trip.bill?.breakdown()));
     let private = ride.filter(|_| relation != Relation::Driver);
-    let final_tax_minor = private.and_then(|it| bill::tax_minor(&it.payment, refunds.as_ref()));
+    let parts = private.and_then(|it| bill::final_parts(&it.payment, refunds.as_ref())).or(parts);
     let (first_status, payment_id) = first_payment(&trip);
     let status = ride.map_or(first_status, |it| payment_status(it.payment.state));
     Ok(api::Receipt {
@@ -416,7 +416,7 @@ pub(crate) fn receipt(
         late_tip: tip.and_then(|it| late_tip(relation, &it.payment)),
         refunded_minor: refunds.map_or(0, |it| it.refunded_minor),
         raises: payments.iter().filter_map(|it| raise(relation, it)).collect(),
-        tax_minor: final_tax_minor.unwrap_or(parts.unwrap_or_default().tax_minor),
+        tax_minor: parts.unwrap_or_default().tax_minor,
         platform_fee_minor: parts.filter(|_| !for_rider).map(|it| it.platform_minor),
         driver_minor: driver_minor.filter(|_| !for_rider),
         currency: trip.quote.tariff.currency.to_string(),

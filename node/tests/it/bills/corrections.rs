@@ -4,7 +4,7 @@
 use super::{Scenario, amount};
 use crate::support::days_around_now;
 use serde_json::{Value, json};
-use testkit::{column, text, until};
+use testkit::{column, merged, text, until};
 
 fn fields<const N: usize>(value: &Value, names: [&str; N]) -> Value {
     json!(names.map(|name| &value[name]).as_slice())
@@ -45,10 +45,13 @@ async fn a_refund_takes_back_tax_and_a_debit_of_the_driver_is_in_the_report() {
     );
     assert_eq!(it.rider.read(&it.payment("")).await["tax_minor"], 21);
     assert_eq!(it.driver.read(&it.path("/receipt")).await["tax_minor"], 42, "they see no refund");
+    assert_eq!(support.read(&it.path("/receipt")).await["platform_fee_minor"], 60);
     it.wait_for_report([321, 21, 60, 480, -240]).await;
 
     let debit = json!({ "kind": "DEBIT", "amount_minor": 240, "currency": "EUR" });
     let path = format!("/v1/drivers/{}/adjustments", it.dee);
+    let in_dollars = merged(debit.clone(), json!({ "currency": "USD" }));
+    it.firm.operator().with_key("typo").post(&path, &in_dollars).await.refused(400, "must be EUR");
     it.firm.operator().with_key("debit").post(&path, &debit).await.expect(201);
     it.wait_for_report([321, 21, 60, 240, 0]).await;
     let rows = it.firm.operator().read(&format!("/v1/daybook?{}", days_around_now())).await;
@@ -58,6 +61,22 @@ async fn a_refund_takes_back_tax_and_a_debit_of_the_driver_is_in_the_report() {
         ["driver_id", "driver_minor", "booking_id", "trip_id", "rider_id"],
     );
     assert_eq!(shown, json!([it.dee, -240, null, null, null]));
+}
+
+#[tokio::test]
+async fn the_row_of_withheld_earnings_names_its_booking_and_rider() {
+    let mut it = Scenario::new("").await;
+    it.book(it.rider.clone(), json!({ "payment_method": "CASH" })).await;
+    it.drive(900).await;
+    let trip = it.end(json!({})).await;
+    it.driver.post(&it.path("/cash"), &json!({ "paid": false })).await.ok();
+    it.wait_for_earnings(0, 480).await;
+    let (operator, path) = (it.firm.operator(), format!("/v1/drivers/{}/adjustments", it.dee));
+    let withhold = json!({ "kind": "WITHHOLD", "trip_id": trip["trip_id"] });
+    operator.with_key("withhold").post(&path, &withhold).await.expect(201);
+    let rows = operator.read(&format!("/v1/daybook?outcome=WITHHOLD&{}", days_around_now())).await;
+    let shown = fields(&rows["rows"][0], ["booking_id", "rider_id"]);
+    assert_eq!(shown, json!([text(&trip["booking_id"]), it.ada]));
 }
 
 #[tokio::test]
@@ -73,7 +92,7 @@ async fn a_raise_is_charged_only_when_its_payer_accepts_it() {
     assert_eq!(fields(&raise, ["raise", "status", "tax_minor"]), json!([true, "WAITING", 7]));
 
     let own = |rest: &str| format!("/v1/payments/{}/{rest}", text(&raise["payment_id"]));
-    support.with_key("d").post(&own("settlement"), &amount(607)).await.problem(409, "BILL_DECIDED");
+    support.with_key("d").post(&own("settlement"), &amount(607)).await.refused(400, "write it off");
     support.post(&own("pay"), &json!({})).await.expect(403);
     assert_eq!(it.driver.read(&it.path("/receipt")).await["raises"], Value::Null);
     let ada = it.rider.read(&format!("/v1/riders/{}", it.ada)).await;

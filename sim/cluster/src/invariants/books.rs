@@ -56,7 +56,8 @@ pub fn check_model(books: &Books, at_end: &PaymentsAtEnd) -> Vec<Violation> {
         let id = PaymentId::of(trip);
         let Some(payment) = at_end.payments.get(&id).and_then(|read| read.is()) else { continue };
         let (total, tax, commission) = (bill.total_minor, bill.tax_minor, bill.platform_minor);
-        let mut sale = Sale::new(Price { total, tax, commission, extras: 0 });
+        let extras = at_end.extras.get(&trip).map_or(0, |minor| minor.cast_signed());
+        let mut sale = Sale::new(Price { total, tax, commission, extras });
         sale.settle(payment.total_minor.cast_signed(), 0);
         sale.refunded = refunded.get(&id).map_or(0, |minor| minor.cast_signed());
         sale.is_written_off = payment.status == PaymentStatus::WrittenOff;
@@ -104,9 +105,7 @@ pub fn check_regions(regions: &[Books]) -> Vec<Violation> {
             (!between.is_zero()).then(|| format!("the accounts `regions` differ by {between}")),
         );
         let theirs = other.bills();
-        for (trip, bill) in one.bills() {
-            // A fee of a region that knew nothing of the ride is a fault that `limits.md` lists.
-            let is_twice = theirs.get(&trip).is_some_and(|it| it.outcome == bill.outcome);
+        for trip in one.bills().into_keys().filter(|trip| theirs.contains_key(trip)) {
             let sums = [one, other].map(|books| books.sums(trip));
             // A late tip stays where it was given.
             let is_reversed = |books: &Books| {
@@ -115,7 +114,7 @@ pub fn check_regions(regions: &[Books]) -> Vec<Violation> {
                 let [_, tax, commission, earned] = books.sums(trip);
                 [tax, commission, earned] == [0, 0, tips.map(|it| it.driver_minor).sum()]
             };
-            if is_twice && !is_reversed(one) && !is_reversed(other) {
+            if !is_reversed(one) && !is_reversed(other) {
                 found.push(format!("{trip} counts in both regions, with {sums:?}"));
             }
         }

@@ -178,7 +178,7 @@ impl SimulatedProvider {
             IntentStatus::Succeeded => IntentState::Succeeded,
             IntentStatus::Canceled => IntentState::Cancelled,
         };
-        Ok(Intent { reference: id.to_owned(), state })
+        Ok(Intent { reference: id.to_owned(), state, minor: Some(known.amount) })
     }
 }
 

@@ -134,6 +134,8 @@ pub struct PaymentsAtEnd {
     pub invoiced: BTreeSet<TripId>,
     /// Those that are paid from a wallet.
     pub prepaid: BTreeSet<TripId>,
+    /// The tolls in each bill that was settled or refunded, in minor units.
+    pub extras: BTreeMap<TripId, u64>,
     /// The payment of each bill, each late tip and each charge.
     pub payments: BTreeMap<PaymentId, Read<Payment>>,
     /// The money of each driver.

@@ -86,7 +86,11 @@ pub async fn read_payments(
         let is_late = clock.mono().since(began) >= FINAL_PAYMENT_TIMEOUT_MS;
         if at_rest || is_late {
             // No account shows a reduction that is still on its way to the driver.
-            at_end.drivers = read_earnings(client, &trips, &at_end, seed).await;
+            let receipts = read_corrected_receipts(client, &at_end, seed).await;
+            let extras =
+                |(trip, it): (&TripId, &Read<Receipt>)| Some((*trip, extras_minor(it.is()?)));
+            at_end.extras = receipts.iter().filter_map(extras).collect();
+            at_end.drivers = read_earnings(client, &trips, &receipts, &at_end, seed).await;
             let mut earnings = at_end.drivers.values().filter_map(Read::is);
             if is_late || earnings.all(|it| it.earned == it.balances) {
                 return at_end;
@@ -96,10 +100,33 @@ pub async fn read_payments(
     }
 }
 
+/// Reads the receipts of the bills that were settled or refunded.
+async fn read_corrected_receipts(
+    client: &Client,
+    at_end: &PaymentsAtEnd,
+    seed: u64,
+) -> BTreeMap<TripId, Read<Receipt>> {
+    let payment = |trip: TripId| at_end.payments.get(&PaymentId::of(trip))?.is();
+    let is_corrected = |trip: &TripId| {
+        payment(*trip).is_some_and(|it| it.total_minor != it.billed_minor || it.refunded_minor > 0)
+    };
+    let corrected = at_end.bills.keys().copied().filter(is_corrected).collect();
+    let receipt = |trip| {
+        let payer = payment(trip).expect("it is corrected").rider_id;
+        client.api.receipt(Party::Rider(payer), trip)
+    };
+    read_all(client, seed, corrected, receipt, |it| it).await
+}
+
+fn extras_minor(receipt: &Receipt) -> u64 {
+    receipt.fare.as_ref().map_or(0, |fare| fare.extras_minor)
+}
+
 /// Reads what each driver has, and computes what they have earned with their trips.
 async fn read_earnings(
     client: &Client,
     trips: &BTreeMap<DriverId, Vec<PastTrip>>,
+    receipts: &BTreeMap<TripId, Read<Receipt>>,
     at_end: &PaymentsAtEnd,
     seed: u64,
 ) -> BTreeMap<DriverId, Read<Earnings>> {
@@ -113,13 +140,6 @@ async fn read_earnings(
     };
     let drivers = trips.keys().copied().collect();
     let balances = read_all(client, seed, drivers, balances, sums).await;
-    let is_settled = |trip: &TripId| at_end.settled_minor(PaymentId::of(*trip)).is_some();
-    let settled = at_end.bills.keys().copied().filter(is_settled).collect();
-    let receipt = |trip| {
-        let payer = at_end.payments[&PaymentId::of(trip)].is().expect("it is settled").rider_id;
-        client.api.receipt(Party::Rider(payer), trip)
-    };
-    let receipts = read_all(client, seed, settled, receipt, |it| it).await;
     let with_earnings = |(driver, read): (DriverId, Read<Sums>)| {
         let mut earned = Sums::default();
         for trip in trips.get(&driver).into_iter().flatten() {
@@ -163,7 +183,8 @@ fn settled_part(receipt: &Receipt, billed_part: u64) -> u64 {
         .as_ref()
         .map_or_else(|| (fee, fee - billed_part), |it| (it.total_minor, it.tax_minor));
     let [total, tax, commission] = [total, tax, total - tax - billed_part].map(u64::cast_signed);
-    let mut sale = Sale::new(Price { total, tax, commission, extras: 0 });
+    let extras = extras_minor(receipt).cast_signed();
+    let mut sale = Sale::new(Price { total, tax, commission, extras });
     sale.settle(receipt.total_minor.cast_signed(), 0);
     sale.earned.unsigned_abs()
 }
