@@ -23,6 +23,7 @@
 //! either.
 
 mod archive;
+mod corrections;
 mod replay;
 mod write;
 
@@ -137,6 +138,9 @@ impl Release {
         let unpacked = tempfile::tempdir().unwrap();
         let cluster = self.start(unpacked.path(), &[]).await;
         assert_serves(&cluster, &expected).await;
+        if self.0.ends_with("0.3.0") {
+            corrections::assert_tax_follows(&cluster).await;
+        }
         cluster.wait_for_equal_replicas().await;
         drop(cluster);
 

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use testkit::{Client, text};
+use testkit::{Client, SQUARE, booking_body, merged, text, until};
 
 const HOUR_MS: u64 = 3_600_000;
 const ZONE: &str = "Europe/Lisbon";
@@ -167,6 +167,38 @@ async fn pages_and_totals_have_each_of_10_000_rows_once_across_a_change_of_the_c
     assert_eq!(named().await, (50, 50));
     apply(&node, Command::Erase { party: Party::Rider(riders[0]), repeats: None }).await;
     assert_eq!((named().await, node.read(&path).await), ((50, 0), totals));
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hotels_total_has_a_ride_that_2_100_bookings_have_followed() {
+    let clock = Arc::new(ClockAhead::default());
+    let flags = format!("--partitions {PARTITIONS}");
+    let node = solo_in(&flags, environment_with_clock(&clock, &Disks::default(), 1)).await;
+    let hotel = node.register_rider("hotel", json!({ "account": true })).await.text("rider_id");
+    let pickup_at = api::rfc3339(clock.wall().plus_ms(72 * HOUR_MS));
+    node.book_with(&hotel, &merged(booking_body(SQUARE), json!({ "pickup_at": pickup_at }))).await;
+    let rider: RiderId = hotel.parse().unwrap();
+    for batch in 0..70 {
+        let book_and_cancel = async |n| {
+            let id = BookingId::generate(rider.slot(), clock.wall().plus_ms(1), 30 * batch + n);
+            apply(&node, samples::create_booking(id, rider, samples::terms())).await;
+            apply(&node, samples::cancel_booking(id, Initiator::System, "")).await;
+        };
+        join_all((0..30).map(book_and_cancel)).await;
+    }
+
+    clock.pass(72 * 3_600 - 120);
+    let driver = node.free_driver("dee", SQUARE).await;
+    let trip = text(&node.accepted_trip(&driver).await["trip_id"]);
+    node.step(&driver, &trip, &["start", "end"]).await;
+    let billed = node.read(&format!("/v1/trips/{trip}/receipt")).await["total_minor"].clone();
+    assert!(billed.as_u64() > Some(0), "{billed}");
+    until("the total has the ride", async || {
+        let totals = node.read(&format!("/v1/riders/{hotel}/totals?days=1")).await;
+        totals["days"][0]["totals"][0]["total_minor"] == billed
+    })
+    .await;
     node.stop().await;
 }
 
