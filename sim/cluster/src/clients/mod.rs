@@ -17,6 +17,7 @@ pub mod position_probe;
 pub mod prices;
 pub mod read_probe;
 pub mod regions;
+mod ride_ended_twice;
 mod ride_for_later;
 pub mod rush;
 pub mod unstarted_ride;
@@ -153,8 +154,7 @@ pub struct City {
     pub opened: Cell<bool>,
     /// The riders of a rush hour.
     pub arrivals: RefCell<Vec<RiderArrival>>,
-    /// The splits that were confirmed, each with the friends whose payment was.
-    splits: RefCell<Vec<(proto::TripId, Vec<proto::RiderId>)>>,
+    splits: RefCell<Vec<wallets::ConfirmedSplit>>,
     at_end: RefCell<AtEnd>,
     /// Riders make no new bookings.
     closing: Cell<bool>,
@@ -379,7 +379,7 @@ impl City {
             }
             position_probe::check_positions_are_fresh(&self).await;
         }
-        regions::cancel_rebooked_rides(&self).await;
+        regions::wait_for_late_rides(&self).await;
         self.closed.set(true);
         for task in others {
             task.await?;
@@ -446,6 +446,7 @@ impl City {
         if !self.plan.has(Feature::TwoRegions) {
             self.report_violations(wallets::audit(self, &payments).await);
         }
+        self.report_violations(wallets::audit_splits(self, &payments).await);
         Some(payments)
     }
 
@@ -476,6 +477,9 @@ impl City {
         }
         tasks.extend(has(Feature::TwoRegions).then(|| spawn_local(regions::take_over(city()))));
         tasks.extend(has(Feature::TwoRegions).then(|| spawn_local(ride_for_later::run(city()))));
+        if has(Feature::TwoRegions) && has(Feature::Payments) {
+            tasks.push(spawn_local(ride_ended_twice::run(city())));
+        }
         tasks.extend(has(Feature::Hails).then(|| spawn_local(people::hail(city()))));
         tasks.extend(has(Feature::LiveMap).then(|| spawn_local(live_map::run(city()))));
         tasks.extend(has(Feature::Unscaled).then(|| spawn_local(duty_probe::run(city()))));

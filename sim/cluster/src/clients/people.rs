@@ -311,8 +311,7 @@ pub(super) async fn ride(city: Rc<City>, n: usize) {
             dropoff: random_point(&city, &mut rng),
         };
         city.people.ride(me, request, rng.fork()).await;
-        // Friends can pay their shares only in the region of the bill.
-        if has_wallet && n % 4 <= 1 && !city.plan.has(Feature::TwoRegions) {
+        if has_wallet && n % 4 <= 1 {
             wallets::split_last_fare(&city, &mut phone, n).await;
         }
     }

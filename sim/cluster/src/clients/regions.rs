@@ -2,7 +2,7 @@
 //! fails. If that region returns, they check what it has done with the searches that it remembers.
 
 use super::phone::{ClientContext, Party, Phone, RetryMode, get_once};
-use super::{City, expect_success, poll_until};
+use super::{City, expect_success, maybe_id, poll_until};
 use crate::invariants::Violation;
 use crate::invariants::regions::has_trip_before_pickup;
 use crate::plan::fault::Outage;
@@ -105,29 +105,34 @@ pub async fn remove_lost_region(city: &City) {
     }
 }
 
-/// Cancels the rides for later that were booked too shortly before the loss to be copied, and that
-/// their region has sent after its return. Their callers have waited in vain, and booked again.
-pub async fn cancel_rebooked_rides(city: &City) {
+/// Waits for the end of the rides for later that were booked too shortly before the loss to be copied,
+/// and that their region sends after its return. No rider follows them any more.
+pub async fn wait_for_late_rides(city: &City) {
     let Some(&old_node) = city.regions.returned.borrow().first() else { return };
     let mut desk = city.phone("desk of the next region");
     let history = city.history.read();
     for Observation { operation, .. } in split_at_move(&history).0 {
-        let Operation::BookingAcked { booking, .. } = *operation else { continue };
-        let path = format!("/v1/bookings/{booking}");
-        let waits = |it: Value| {
-            it["pickup_at_ms"].is_u64()
-                && (it["status"] == "SCHEDULED" || it["status"] == "PENDING")
+        let Operation::BookingAcked { mut booking, .. } = *operation else { continue };
+        let is_in = |read: &Value, states: &[&str]| {
+            read["pickup_at_ms"].is_u64() && states.iter().any(|it| read["status"] == *it)
         };
         poll_until("the lost region has sent its rides for later", async || {
-            let (status, booking) = get_once(old_node, &path).await.ok()?;
-            (status < 500 && !waits(booking)).then_some(())
+            let (status, old) =
+                get_once(old_node, &format!("/v1/bookings/{booking}")).await.ok()?;
+            (status < 500 && !is_in(&old, &["SCHEDULED", "PENDING"])).then_some(())
         })
         .await;
-        if desk.get(&path).await.is_ok_and(waits) {
-            city.history.note(Operation::CancelRequested { booking });
-            let reason = json!({ "reason": "the caller has booked again" });
-            let _has_ended = desk.post(&format!("{path}/cancel"), reason).await;
-        }
+        poll_until("a ride for later has ended in the next region", async || {
+            let Ok(now) = desk.get(&format!("/v1/bookings/{booking}")).await else {
+                return Some(());
+            };
+            if let Some(replacement) = maybe_id(&now, "replaced_by") {
+                booking = replacement;
+                return None;
+            }
+            (!is_in(&now, &["SCHEDULED", "PENDING", "ASSIGNED"])).then_some(())
+        })
+        .await;
     }
 }
 

@@ -18,7 +18,7 @@ const POLLS_MAX: u32 = 80;
 const FIRST_PLATE: &str = "AA-11";
 
 /// Why the ride ended early. The cluster is at rest, so that is a violation too.
-struct Failure(String);
+pub(super) struct Failure(pub(super) String);
 
 impl From<Refused> for Failure {
     fn from(refused: Refused) -> Self {
@@ -103,14 +103,18 @@ async fn call_for_help(
     Err(Failure("the emergency names no trip".to_owned()))
 }
 
-struct Car {
-    phone: Phone,
-    path: String,
+pub(super) struct Car {
+    pub(super) phone: Phone,
+    pub(super) path: String,
     at: (f64, f64),
 }
 
 impl Car {
-    async fn go_online(city: &City, plate: &str, at: (f64, f64)) -> Result<Self, Failure> {
+    pub(super) async fn go_online(
+        city: &City,
+        plate: &str,
+        at: (f64, f64),
+    ) -> Result<Self, Failure> {
         let mut phone = city.phone(plate);
         let vehicle = json!({ "type": "SEDAN", "plate": plate });
         let driver = json!({ "name": plate, "kyc_verified": true, "vehicle": vehicle });
@@ -129,7 +133,7 @@ impl Car {
     }
 
     /// Accepts the first offer, and returns the id of its trip.
-    async fn accept(&mut self) -> Result<String, Failure> {
+    pub(super) async fn accept(&mut self) -> Result<String, Failure> {
         for _ in 0..POLLS_MAX {
             self.ping().await?;
             let offers = self.phone.get(&format!("{}/offers", self.path)).await?;
@@ -144,7 +148,7 @@ impl Car {
         Err(Failure(format!("{} got no offer", self.path)))
     }
 
-    async fn step(&mut self, trip: &str, step: &str) -> Result<(), Failure> {
+    pub(super) async fn step(&mut self, trip: &str, step: &str) -> Result<(), Failure> {
         self.phone.post(&format!("/v1/trips/{trip}/{step}"), json!({})).await?;
         Ok(())
     }

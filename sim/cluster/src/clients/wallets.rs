@@ -22,6 +22,15 @@ const INVARIANT: &str = "wallets have what was paid in and not spent";
 /// What each rider pays in, in minor units. It is enough for all their rides.
 const FUNDED_MINOR: i64 = 10_000_000;
 
+/// A split that was confirmed.
+pub(super) struct ConfirmedSplit {
+    trip: TripId,
+    /// The friends whose payment was confirmed too.
+    paid: Vec<RiderId>,
+    /// Whether the second of two regions has it.
+    is_after_move: bool,
+}
+
 fn rider(n: usize) -> RiderId {
     RiderId::of_name(&format!("rider {n}"))
 }
@@ -52,7 +61,11 @@ pub(super) async fn split_last_fare(city: &City, phone: &mut Phone, n: usize) {
     let riders = city.plan.riders;
     let friends: Vec<RiderId> = (1..riders.min(3)).map(|next| rider((n + next) % riders)).collect();
     let new = json!({ "rider_ids": friends.iter().map(ToString::to_string).collect::<Vec<_>>() });
-    if phone.post(&format!("/v1/trips/{trip}/split"), new).await.is_err() {
+    let has_moved = || city.lines.traffic().have_moved;
+    let is_after_move = has_moved();
+    let opened = phone.post(&format!("/v1/trips/{trip}/split"), new).await;
+    // During the move, either region may have responded.
+    if opened.is_err() || has_moved() != is_after_move {
         return;
     }
     let pay = async |(friend, device): (RiderId, u8)| {
@@ -63,10 +76,10 @@ pub(super) async fn split_last_fare(city: &City, phone: &mut Phone, n: usize) {
     let phones = friends.iter().flat_map(|friend| [(*friend, 1), (*friend, 2)]);
     let paid: Vec<RiderId> = join_all(phones.map(pay)).await.into_iter().flatten().collect();
     tracing::info!(%trip, payments = paid.len(), "split a fare");
-    city.splits.borrow_mut().push((trip, paid));
+    city.splits.borrow_mut().push(ConfirmedSplit { trip, paid, is_after_move });
 }
 
-/// Returns what is wrong with wallets and splits, once no money is on its way.
+/// Returns what is wrong with the wallets of a single region, once no money is on its way.
 pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violation> {
     let Some(accounts) = payments.accounts.as_ref() else {
         return Vec::new();
@@ -93,7 +106,19 @@ pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violatio
             (!sums.is_zero()).then(|| format!("the balances differ from {what} by {sums}")),
         );
     }
-    for (trip, paid) in city.splits.take() {
+    found.into_iter().map(|what| Violation::new(INVARIANT, what)).collect()
+}
+
+/// Returns what is wrong with the splits of each region that still exists.
+pub(super) async fn audit_splits(city: &City, payments: &PaymentsAtEnd) -> Vec<Violation> {
+    let mut serving = city.phone("auditor of splits");
+    let returned = city.regions.returned.borrow().clone();
+    let mut lost = (!returned.is_empty()).then(|| regions::operator(returned));
+    let mut found = Vec::new();
+    for ConfirmedSplit { trip, paid, is_after_move } in city.splits.take() {
+        let is_here = is_after_move == city.lines.traffic().have_moved;
+        let phone = if is_here { Some(&mut serving) } else { lost.as_mut() };
+        let Some(phone) = phone else { continue };
         let read =
             expect_success("reading a split", phone.get(&format!("/v1/trips/{trip}/split")).await);
         let Split { total_minor, shares, .. } = from_value(read).expect("a split");
@@ -101,7 +126,8 @@ pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violatio
         let bill = payments.due(PaymentId::of(trip)).map_or(0, |bill| bill.minor);
         // Only cards get refunds here, and one before the split lowers the fare.
         let may_be_less = !payments.prepaid.contains(&trip);
-        if sum != total_minor || sum > bill || (sum < bill && !may_be_less) {
+        // `payments` has no bills of the lost region.
+        if sum != total_minor || is_here && (sum > bill || sum < bill && !may_be_less) {
             found.push(format!("the shares of {trip} sum to {sum}, and its bill is {bill}"));
         }
         let lost = shares.iter().filter(|share| paid.contains(&share.rider_id) && !share.paid);

@@ -77,8 +77,6 @@ pub const EXCLUSIONS: &[Exclusion] = &[
             Feature::LiveMap,
             Feature::Hails,
             Feature::ActorPanics,
-            Feature::SilentPhones,
-            Feature::UnstartedRides,
             Feature::SmallGains,
             Feature::CalmStretch,
             Feature::LongFault,

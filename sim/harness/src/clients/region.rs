@@ -5,6 +5,7 @@
 //! once, which is the harder case.
 
 use crate::clients::addresses::NodeAddresses;
+use crate::clients::counters::Counter;
 use crate::history::{History, Operation, PhoneObservation};
 use crate::rounding::saturating_round;
 use api::Regions;
@@ -40,6 +41,8 @@ pub struct ActiveRegion {
     number: watch::Sender<u16>,
     /// Makes all phones run an exchange. Real ones do so each minute, and a drill here is shorter.
     pub drills: watch::Sender<()>,
+    /// Number of phones that have not arrived in this region because they are silent.
+    pub(crate) silent_phones: Counter,
     /// Number of trips that wait until the region is lost, so that all are under way at once. 0 in
     /// other runs.
     crowd: usize,
@@ -53,6 +56,7 @@ impl ActiveRegion {
         Self {
             number: watch::Sender::new(FIRST_REGION),
             drills: watch::Sender::new(()),
+            silent_phones: Counter::default(),
             crowd,
             with_driver: Mutex::default(),
         }

@@ -144,6 +144,10 @@ async fn ride_once(
                 if missing_since.is_none() {
                     pause = PollInterval::after_cancellation(pause);
                 }
+                // Real riders wait for a minute, which is longer than any silence here.
+                if region.silent_phones.get() > 0 {
+                    missing_since = Some(now);
+                }
                 let waited_ms = now.since(*missing_since.get_or_insert(now));
                 let timeout_ms = region.restore_timeout_ms() + habits.moves_within_ms;
                 if !region.has_driver(booking) && !is_for_later || waited_ms >= timeout_ms {
