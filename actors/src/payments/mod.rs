@@ -261,8 +261,8 @@ fn needs_actor(store: &Store, id: PaymentId) -> bool {
 }
 
 impl Processor {
-    /// Returns the command that gives a payment from before feature level 4 its breakdown. That comes
-    /// from its trip, which a command may no longer be able to read.
+    /// Returns the command that gives a payment from before feature level 4 its breakdown. That
+    /// comes from its trip, which a command may no longer be able to read.
     async fn breakdown_command(
         &self,
         payment: &Payment,

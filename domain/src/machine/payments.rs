@@ -182,8 +182,8 @@ impl Machine {
         self.update_payment(id, effects, |it, card| payment::pay_again(it, card, cancelled, at))
     }
 
-    /// Stores the result of an attempt to charge the card. If the card has paid another amount, that
-    /// becomes the price. The driver keeps their earnings, as after a refund.
+    /// Stores the result of an attempt to charge the card. If the card has paid another amount,
+    /// that becomes the price. The driver keeps their earnings, as after a refund.
     pub(super) fn record_charge(
         &mut self,
         at: WallMs,

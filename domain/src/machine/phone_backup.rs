@@ -165,8 +165,8 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip)))
     }
 
-    /// Returns true if this region has adopted a booking without knowing of the trip in `copy`, nor of
-    /// any other trip from before.
+    /// Returns true if this region has adopted a booking without knowing of the trip in `copy`, nor
+    /// of any other trip from before.
     fn predates_adoption(&self, copy: &Booking, here: RegionId) -> bool {
         self.bookings.get(&copy.id).is_some_and(|known| {
             transfer::version(copy) < transfer::version(known)

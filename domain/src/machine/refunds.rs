@@ -126,9 +126,9 @@ impl Machine {
         Ok(Entity::Refunds(Box::new(after)))
     }
 
-    /// Gives a payment from before feature level 4 its parts, so that the next correction can change
-    /// them. A paid one never changes, so its refunds get them. `archived` are those as the proposer
-    /// has read them.
+    /// Gives a payment from before feature level 4 its parts, so that the next correction can
+    /// change them. A paid one never changes, so its refunds get them. `archived` are those as the
+    /// proposer has read them.
     pub(super) fn set_breakdown(
         &mut self,
         known: &Payment,

@@ -2,10 +2,10 @@
 //!
 //! **The trip began in another region.** That one may have ended it too, and lost only the
 //! response. The first region's bill stands. So this one posts its own, but takes nothing from a
-//! card or a wallet, and holds the driver's earnings, until it has asked. The question also ends the
-//! trip there, if it is still open, so the answer can never change. If the ride was billed there,
-//! this region reverses its postings, and has nothing to refund. If that region has charged only a
-//! fee, it gives the fee back before it answers.
+//! card or a wallet, and holds the driver's earnings, until it has asked. The question also ends
+//! the trip there, if it is still open, so the answer can never change. If the ride was billed
+//! there, this region reverses its postings, and has nothing to refund. If that region has charged
+//! only a fee, it gives the fee back before it answers.
 //!
 //! **The wallet is in another region.** That region then acts like a payment provider:
 //!
@@ -50,8 +50,8 @@ impl Machine {
         }
     }
 
-    /// Keeps a card from paying a bill that may yet be reversed, and the wallet here from paying any
-    /// shared bill.
+    /// Keeps a card from paying a bill that may yet be reversed, and the wallet here from paying
+    /// any shared bill.
     pub(super) fn await_region(&self, payment: &mut Payment) {
         let Some(shared) = self.shared_bills.get(&payment.id) else { return };
         let is_debited =

@@ -90,8 +90,8 @@ impl Machine {
     }
 
     /// Removes the record of a booking that another region has served meanwhile, because a phone
-    /// brings back its trip. If this region has adopted it after that trip began, it may have expired
-    /// here in error.
+    /// brings back its trip. If this region has adopted it after that trip began, it may have
+    /// expired here in error.
     pub(super) fn forget_transferred(
         &mut self,
         id: BookingId,

@@ -47,9 +47,9 @@ impl Price {
         Self::new(refunds.paid_minor, refunds.breakdown).reduced(returned_minor, extras_minor)
     }
 
-    /// Returns the price less `minor`, of which `extras_minor` remove extras. The rest comes off the
-    /// fare, and off other extras only once no fare is left, because the driver has laid those out.
-    /// No part ever rises, and all reach 0 together with the total.
+    /// Returns the price less `minor`, of which `extras_minor` remove extras. The rest comes off
+    /// the fare, and off other extras only once no fare is left, because the driver has laid those
+    /// out. No part ever rises, and all reach 0 together with the total.
     #[must_use]
     pub fn reduced(self, minor: u64, extras_minor: u64) -> Self {
         debug_assert!(extras_minor <= minor.min(self.parts.extras_minor));

@@ -179,8 +179,8 @@ async fn a_hotels_total_has_a_ride_that_2_100_bookings_have_followed() {
     let pickup_at = api::rfc3339(clock.wall().plus_ms(72 * HOUR_MS));
     node.book_with(&hotel, &merged(booking_body(SQUARE), json!({ "pickup_at": pickup_at }))).await;
     let rider: RiderId = hotel.parse().unwrap();
-    for batch in 0..70 {
-        let book_and_cancel = async |n| {
+    for batch in 0..70_u64 {
+        let book_and_cancel = async |n: u64| {
             let id = BookingId::generate(rider.slot(), clock.wall().plus_ms(1), 30 * batch + n);
             apply(&node, samples::create_booking(id, rider, samples::terms())).await;
             apply(&node, samples::cancel_booking(id, Initiator::System, "")).await;

@@ -35,8 +35,8 @@ impl Price {
         self.total - self.tax - self.commission
     }
 
-    /// Takes off the `extras` as a whole, and the rest of `amount` from the fare. Only what the fare
-    /// cannot cover comes off the other extras.
+    /// Takes off the `extras` as a whole, and the rest of `amount` from the fare. Only what the
+    /// fare cannot cover comes off the other extras.
     fn less(self, amount: i64, extras: i64) -> Self {
         let (total, old_fare) = (self.total - amount, self.total - self.extras);
         let extras = (self.extras - extras).min(total.max(0));

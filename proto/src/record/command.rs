@@ -677,8 +677,8 @@ commands! {
         text: String,
         booking: Option<BookingId>,
     } => Key::of_party(*party);
-    /// Gives an unpaid payment its breakdown, or the refunds of a paid one, unless they have it. The
-    /// outcome is that record. Needs feature level 4.
+    /// Gives an unpaid payment its breakdown, or the refunds of a paid one, unless they have it.
+    /// The outcome is that record. Needs feature level 4.
     SetBreakdown {
         payment: Box<Payment>,
         /// The parts of its `billed_minor`.

@@ -1,5 +1,5 @@
-//! Corrects rides of 0.3.0, whose payments do not know their tax. Each has cost 6.42, with 0.42 of tax
-//! and 1.20 of commission.
+//! Corrects rides of 0.3.0, whose payments do not know their tax. Each has cost 6.42, with 0.42 of
+//! tax and 1.20 of commission.
 
 use crate::support::nodes::{Cluster, DAY_MS};
 use domain::payments::payment::REFUNDABLE_MS;

@@ -65,8 +65,8 @@ impl RegionService {
         Ok(Some((id, DormantRides { cluster, position: stamps.position, sent_at, bookings })))
     }
 
-    /// Adopts the rides of fenced regions, in the partitions that this node leads. A partition is read
-    /// again only after a failure, or while copies may still be on their way.
+    /// Adopts the rides of fenced regions, in the partitions that this node leads. A partition is
+    /// read again only after a failure, or while copies may still be on their way.
     pub(super) async fn adopt_dormant_rides(&self, table: &RegionTable, done: &mut Adopted) {
         if table.others(self.region).all(|(other, _)| table.newest_fence(other).is_none()) {
             return;

@@ -105,8 +105,8 @@ pub async fn remove_lost_region(city: &City) {
     }
 }
 
-/// Waits for the end of the rides for later that were booked too shortly before the loss to be copied,
-/// and that their region sends after its return. No rider follows them any more.
+/// Waits for the end of the rides for later that were booked too shortly before the loss to be
+/// copied, and that their region sends after its return. No rider follows them any more.
 pub async fn wait_for_late_rides(city: &City) {
     let Some(&old_node) = city.regions.returned.borrow().first() else { return };
     let mut desk = city.phone("desk of the next region");
