@@ -185,7 +185,7 @@ async fn the_socket_of_a_driver_who_has_signed_out_takes_no_position_and_closes(
     let dee = office.free_driver("dee", SQUARE).await;
     let phone = firm.sign_in(&dee, 1).await;
     let [mut sends, mut idles] = [Phone::open(&phone, &dee).await, Phone::open(&phone, &dee).await];
-    let ping = |at| merged(place(at), json!({ "type": "ping" })).to_string();
+    let ping = |at| merged(place(at), json!({ "type": "ping", "ts": firm.now_ms() })).to_string();
     let lat = async || office.read(&format!("/v1/drivers/{dee}/meta")).await["lat"].as_f64();
     let [before, after] = [(SQUARE.0 + 0.000_5, SQUARE.1), (SQUARE.0 + 0.001, SQUARE.1)];
     let is_at = async |at: (f64, f64)| lat().await.is_some_and(|lat| (lat - at.0).abs() < 1e-5);
@@ -194,6 +194,7 @@ async fn the_socket_of_a_driver_who_has_signed_out_takes_no_position_and_closes(
     until("the socket takes positions", async || is_at(before).await).await;
 
     firm.sign_out(&dee, 1).await;
+    firm.clock.pass(4);
     sends.send_text(ping(after)).await;
     for socket in [&mut sends, &mut idles] {
         assert_eq!(socket.closed_with().await, Some((1008, "this device has signed out".into())));

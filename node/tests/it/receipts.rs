@@ -5,7 +5,7 @@ use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
-use testkit::{SQUARE, booking_body, eventually, merged, until};
+use testkit::{SQUARE, booking_body, eventually, until};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -87,10 +87,7 @@ async fn the_mails_of_a_tenant_wait_for_its_login_and_delay_no_others() {
         let driver =
             office.register_driver("dee", json!({ "city_id": city })).await.text("driver_id");
         office.go_online(&driver, SQUARE).await;
-        let body = merged(booking_body(SQUARE), json!({ "payment_method": "CASH" }));
-        let ride = office.ride(&rider, &driver, &body).await;
-        ride.step(&["start", "end"]).await;
-        ride.by_driver("cash").json(&json!({ "paid": true })).send().await.ok();
+        office.ride(&rider, &driver, &booking_body(SQUARE)).await.step(&["start", "end"]).await;
     };
     ride_in(2, "birch").await;
     ride_in(1, "amber").await;

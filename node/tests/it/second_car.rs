@@ -5,6 +5,7 @@ use crate::phone_backup::{exchange, first_copy, region};
 use crate::support::{solo, solo_with_clock};
 use proto::units::Clock;
 use serde_json::{Value, json};
+use std::sync::atomic::Ordering;
 use testkit::{
     Client, Keys, Ride, booking_body, eventually, merged, north_of, place, read_stream_until, text,
 };
@@ -160,6 +161,7 @@ async fn the_desk_and_an_emergency_show_a_car_that_fell_silent_before_the_start(
         office.post("/v1/search", &search).await.json["jobs"]["jobs"][0]["car"].take()
     };
     firm.clock.pass(70);
+    firm.clock.by_ms.fetch_add(70_000, Ordering::Relaxed);
     office.wait_for_field(&trip, "car_silent", true).await;
     let car = desk().await;
     assert!(is_here(&car["position"]) && car["silent"] == true, "{car}");
