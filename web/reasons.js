@@ -51,6 +51,7 @@ const OWN_REASONS = {
     RESTORED: "a driver's phone brought back another ride",
     OUTDATED: 'it was lost in the outage of a region',
     ABANDONED: 'nobody ended the trip within a day',
+    IN_EARLIER_CAR: 'an earlier car has the passenger after all',
     ERASED: 'the rider was erased',
     NO_SHOW: 'the passenger did not come',
     SEARCH_AGAIN: 'staff began the search again',
@@ -71,14 +72,15 @@ const REVIEWS = {
     UNPROVEN: 'The car was not seen to drive half the quoted distance, or it waited at a guessed pin.',
     ALLOWANCE: "The bill does not fit into the payer's daily allowance.",
     LOW_PRICE: 'The price is less than half the measured price.',
+    LATE_RIDE: 'The trip was cancelled, but its driver reports that they drove it. Ask the rider.',
 };
 
 /** Returns an empty text for a ride that is not marked. @param {string | null} [reason] */
 export const reviewText = (reason) => (reason ? (REVIEWS[reason] ?? sentence(words(reason))) : '');
 
-/** Describes a ride that the office must settle. @param {{ car: string }} ride */
+/** Describes a late ride that has no bill yet. @param {{ car: string }} ride */
 export const unbilledText = ({ car }) =>
-    `${car ? `Car ${car}` : 'The first car'} drove this ride without a network, and it has no bill. Settle it with the driver and the rider.`;
+    `${car ? `Car ${car}` : 'The first car'} took this ride without a network, although it was cancelled. It gets its bill when the driver ends it.`;
 
 /** Why a payment failed. @type {Record<string, string>} */
 const FAILURES = {

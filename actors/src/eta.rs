@@ -33,6 +33,11 @@ pub trait Eta: Send + Sync + 'static {
 
     /// Returns the drive from one stop to another.
     fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive;
+    /// Returns the drive between two positions of a car.
+    fn drive_of_car(&self, policy: &Policy, from: Point, to: Point) -> Drive {
+        self.drive(policy, from, to)
+    }
+
     /// Returns the nearest place where a car can stop. `None` if no road is near.
     fn nearest_stop(&self, _: &Policy, place: Point) -> Option<Point> {
         Some(place)

@@ -73,6 +73,7 @@ mod tests;
 
 pub use dispatch::candidates::Matcher;
 pub use load_shedding::ReadPermit;
+pub use payments::fee::return_fee;
 pub use requests::follow::FEEDS_PER_REQUEST_MAX;
 pub use runtime::{Gauges, Runtime, RuntimeDeps};
 pub use store::{has_responded, inspect, refusal, select};

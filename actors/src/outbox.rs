@@ -1,7 +1,10 @@
 //! The outbox of a rider: what their partition must tell other partitions. It has a rating and the
 //! earnings for drivers, and the paid shares for bookers. One task for each rider sends them, with
 //! backoff, until the outbox is empty. The receiver ignores repeats.
+//!
+//! The outbox also returns the fee of a cancelled trip whose late ride was paid.
 
+use crate::payments::fee::return_fee;
 use crate::peers::Peers;
 use crate::retry::BACKOFF_MIN_MS;
 use crate::store::Store;
@@ -13,6 +16,7 @@ use proto::RiderId;
 use proto::backoff::Backoff;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
+use proto::record::payments::EarningKind;
 use proto::record::{Key, Rider, Trip};
 use proto::rpc::{Rpc, Submit};
 use std::collections::BTreeSet;
@@ -92,9 +96,17 @@ impl Outbox {
     }
 
     async fn deliver(&self, rider: RiderId, Item { command, sent }: Item) {
-        let request = Submit { command: Box::new(command), idempotency: None }.wrap();
         let gone = [Code::DriverNotFound, Code::RiderNotFound, Code::SplitNotFound];
-        let delivered: Result<Rider, Refusal> = match self.peers.send(request).await {
+        let received = if let Command::ApplyEarning { earning } = command
+            && earning.kind == Some(EarningKind::FeeReturned)
+        {
+            let returned = return_fee(&*self.peers.router, self.peers.context(), earning.payment);
+            Box::pin(returned).await.map(drop)
+        } else {
+            let request = Submit { command: Box::new(command), idempotency: None };
+            self.peers.send(request.wrap()).await.map(drop)
+        };
+        let delivered: Result<Rider, Refusal> = match received {
             Err(refusal) if !gone.contains(&refusal.code) => Err(refusal),
             received => self.store.propose(None, sent(received.is_ok())).await,
         };

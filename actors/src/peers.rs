@@ -41,7 +41,7 @@ pub(crate) struct Peers {
 
 impl Peers {
     /// Returns the context of a request that an actor makes for itself.
-    fn context(&self) -> Context {
+    pub(crate) fn context(&self) -> Context {
         let Env { node, rng, .. } = &*self.env;
         let trace = u128::from(rng.random()) << 64 | u128::from(rng.random());
         Context {

@@ -389,8 +389,8 @@ pub struct PaymentStepped {
     /// Why the ride was marked for the office, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review_reason: Option<crate::ReviewReason>,
-    /// When a waiting bill will be charged, in milliseconds since 1970. Absent if it waits for the
-    /// office.
+    /// When a waiting bill will be charged, in milliseconds since 1970. Absent unless its payer has
+    /// been told already.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub charge_at_ms: Option<u64>,
     /// True if `payment.waiting` reports the payer's objection.

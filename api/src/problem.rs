@@ -41,6 +41,9 @@ pub struct Problem {
     /// What the wallet lacks, with `WALLET_TOO_LOW`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_minor: Option<u64>,
+    /// The price of a new route, with `PRICE_NOT_ACCEPTED`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub price_minor: Option<u64>,
     /// The trace id of the request: 32 hex digits, also in `X-Trace-ID`.
     pub trace_id: String,
 }

@@ -283,7 +283,7 @@ groups:
         annotations:
           summary: A trip has been under way for more than six hours
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomtripopen
-          action: Find it in the console, and end or cancel it. After a day without a step, it is cancelled without a charge.
+          action: Find it in the console, and end or cancel it. After a day without a step, it is cancelled, and the office gets its bill.
 
       - alert: HansomTakeoverSlow
         expr: >

@@ -266,6 +266,9 @@ codes! {
     // Needs feature level 4.
     /// `extras_minor` is more than the bill has in extras, or more than the change of the amount.
     InvalidExtras = 6025, "INVALID_EXTRAS", final;
+    // Needs feature level 4.
+    /// The fee or the price is above the one that the request accepts. Nothing has changed.
+    PriceNotAccepted = 6030, "PRICE_NOT_ACCEPTED", final;
 }
 
 impl fmt::Display for Code {

@@ -24,6 +24,8 @@ const LAYOUT_VERSION: u128 = 1;
 const TIP_FLAG: u128 = 1 << 127;
 /// The position of the two bits of the version that number the raises of a bill.
 const RAISE_SHIFT: u32 = 125;
+/// The bits that mark the payment of a late ride. A tip has no number, so they are free.
+const LATE_RIDE_FLAGS: u128 = TIP_FLAG | 1 << RAISE_SHIFT;
 /// The bits in which the payments of one trip differ.
 const PAYMENT_FLAGS: u128 = TIP_FLAG | (PaymentId::RAISES_MAX as u128) << RAISE_SHIFT;
 const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
@@ -171,8 +173,8 @@ wide_id!(
 );
 
 wide_id!(
-    /// The payment of a trip's bill, of a raise of that bill, or of a tip after the ride. It has
-    /// the bits of the trip's id, so none of them can exist twice.
+    /// The payment of a trip's bill, of a raise of that bill, of a tip after the ride, or of a
+    /// late ride. It has the bits of the trip's id, so none of them can exist twice.
     PaymentId,
     "pay_",
     flag = PAYMENT_FLAGS
@@ -192,7 +194,15 @@ impl PaymentId {
     }
     /// Returns true for the payment of such a tip.
     pub const fn is_tip(self) -> bool {
-        self.0 & TIP_FLAG != 0
+        self.0 & PAYMENT_FLAGS == TIP_FLAG
+    }
+    /// Returns the payment of a ride that was driven although its trip is cancelled.
+    pub const fn of_late_ride(trip: TripId) -> Self {
+        Self(trip.0 | LATE_RIDE_FLAGS)
+    }
+    /// Returns true for the payment of such a ride.
+    pub const fn is_late_ride(self) -> bool {
+        self.0 & PAYMENT_FLAGS == LATE_RIDE_FLAGS
     }
     /// Returns the payment of a raise, whose `number` is from 1 to [`Self::RAISES_MAX`].
     pub const fn of_raise(trip: TripId, number: u8) -> Self {
@@ -201,7 +211,7 @@ impl PaymentId {
     }
     /// Returns true for the payment of a raise.
     pub const fn is_raise(self) -> bool {
-        !self.is_bill() && !self.is_tip()
+        !self.is_bill() && self.0 & TIP_FLAG == 0
     }
     /// Returns true for the payment of the trip's bill.
     pub const fn is_bill(self) -> bool {
@@ -210,7 +220,7 @@ impl PaymentId {
     /// Returns all payments that a trip can have, beginning with that of its bill.
     pub fn all_of(trip: TripId) -> impl Iterator<Item = Self> {
         let raises = (1..=Self::RAISES_MAX).map(move |number| Self::of_raise(trip, number));
-        [Self::of(trip), Self::of_tip(trip)].into_iter().chain(raises)
+        [Self::of(trip), Self::of_tip(trip), Self::of_late_ride(trip)].into_iter().chain(raises)
     }
     /// Returns the trip that is paid.
     pub const fn trip(self) -> TripId {

@@ -259,6 +259,11 @@ impl Roads {
         Ok(self.route_between(&self.snap_car(car)?, &self.snap(to)?))
     }
 
+    /// Returns the fastest drive between two positions of a car.
+    pub fn route_between_cars(&self, from: Point, to: Point) -> Result<Route, SnapError> {
+        Ok(self.route_between(&self.snap_car(from)?, &self.snap_car(to)?))
+    }
+
     pub(crate) fn route_between(&self, from: &Snap, to: &Snap) -> Route {
         Route::from_legs(&self.network, &self.fastest_legs(from, to))
     }

@@ -103,10 +103,10 @@ async fn passenger(target: &NodeOption, phone: &str, erases: bool) -> Result<Str
     let session = RetryingClient::new(target)?;
     let query = json!({ "phone": phone });
     if erases {
-        let path = url_path!("/v1/passengers/erase");
+        let path = UrlPath::from("/v1/passengers/erase");
         return session.request(Method::POST, &path, |it| it.json(&query)).await.map(erased);
     }
-    let path = url_path!("/v1/passengers/search");
+    let path = UrlPath::from("/v1/passengers/search");
     let found: PassengerRides = session.request(Method::POST, &path, |it| it.json(&query)).await?;
     let mut rides = Vec::new();
     for id in found.booking_ids {
@@ -204,6 +204,7 @@ async fn with_trip(
         return Ok(json!({ "booking": booking }));
     };
     let path = url_path!("/v1/trips/{}", trip);
+    let late_path = url_path!("/v1/payments/{}", PaymentId::of_late_ride(trip));
     let mut raises = Vec::new();
     for raise in PaymentId::all_of(trip).filter(|id| id.is_raise()) {
         let payment =
@@ -215,6 +216,7 @@ async fn with_trip(
     }
     Ok(json!({
         "raises": raises,
+        "late_ride_payment": fetch_or_null(session, reader, &late_path, None).await?,
         "booking": booking,
         "trip": fetch_or_null(session, reader, &path, None).await?,
         "receipt": fetch_or_null(session, reader, &path.join("receipt"), None).await?,

@@ -83,6 +83,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/track/stream", "RrDdGOPSAVB"),
     ("GET /v1/payment-link", "RrDdGOPSAVB"),
     ("POST /v1/payment-link/pay", "RrDdGOPSAVB"),
+    ("POST /v1/payment-link/checkout", "RrDdGOPSAVB"),
     ("POST /v1/payment-link/look-up", "RrDdGOPSAVB"),
     ("POST /v1/payment-link/objection", "RrDdGOPSAVB"),
     // This cluster sends no SMS, so the request reveals the link. `node/tests/it/logins.rs` has
@@ -231,6 +232,22 @@ const MATRIX: &[(&str, &str)] = &[
     ("DELETE /v1/logins/{person}", "OS"),
 ];
 
+fn query_of(operation: &str) -> &'static str {
+    match operation {
+        "GET /v1/nearby" | "GET /v1/supply" | "GET /v1/cars" | "GET /v1/launch" => "?lat=1&lng=1",
+        "GET /v1/pricing/calculate-fare" => "?distance_km=1&duration_sec=60",
+        "GET /v1/policies/cancellation-fee" => {
+            "?status=DRIVER_ASSIGNED&cancelled_by=RIDER&time_since_assigned=60"
+        }
+        "GET /v1/hotspots" => "?lat=1&lng=1&vehicle_type=SEDAN",
+        "GET /v1/cluster/lookup" => "?key=1,1",
+        "GET /v1/policy/at" => "?lat=1&lng=1",
+        "GET /v1/cluster/backups/object" => "?handle=x",
+        "GET /v1/events" => "?wait_s=0",
+        _ => "",
+    }
+}
+
 /// Returns the request of an operation, with its body. `names` are the external ids of the rider
 /// and the driver.
 fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value) {
@@ -245,19 +262,7 @@ fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value)
         "zones" => &ZoneId::of_name("nowhere").to_string(),
         _ => "77",
     };
-    let query = match operation {
-        "GET /v1/nearby" | "GET /v1/supply" | "GET /v1/cars" | "GET /v1/launch" => "?lat=1&lng=1",
-        "GET /v1/pricing/calculate-fare" => "?distance_km=1&duration_sec=60",
-        "GET /v1/policies/cancellation-fee" => {
-            "?status=DRIVER_ASSIGNED&cancelled_by=RIDER&time_since_assigned=60"
-        }
-        "GET /v1/hotspots" => "?lat=1&lng=1&vehicle_type=SEDAN",
-        "GET /v1/cluster/lookup" => "?key=1,1",
-        "GET /v1/policy/at" => "?lat=1&lng=1",
-        "GET /v1/cluster/backups/object" => "?handle=x",
-        "GET /v1/events" => "?wait_s=0",
-        _ => "",
-    };
+    let query = query_of(operation);
     let here =
         json!({ "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms(), "recorded_at_ms": now_ms() });
     let body = match operation {

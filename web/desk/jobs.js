@@ -26,7 +26,7 @@ export const STATUSES = {
 };
 
 /** The group of ended jobs that a driver has driven without a bill. */
-export const TO_SETTLE = 'To settle';
+export const UNFINISHED = 'Waiting for the driver';
 
 export class Jobs {
     /** The most urgent first. @type {LiveJob[]} */
@@ -102,15 +102,23 @@ export class Jobs {
 export const isLate = ({ status, late_at_ms }, now) =>
     status === 'EXPIRED' || now >= (late_at_ms ?? Infinity);
 
+/** @param {LiveJob} job */
+const isCashDue = ({ payment_method, payment_status }) =>
+    payment_method === 'CASH' && payment_status === 'PENDING';
+/** Most drivers report within two minutes. @param {LiveJob} job @param {number} now */
+const isCashOverdue = (job, now) => isCashDue(job) && now - job.since_ms > 120_000;
+
 /** Returns a job's group in the list. @param {LiveJob} job @param {number} now */
 export function groupOf(job, now) {
     const { group } = STATUSES[isLate(job, now) ? 'SEARCHING' : job.status];
-    return job.unbilled_ride && group === 'Ended' ? TO_SETTLE : group;
+    return group === 'Ended' && (job.unbilled_ride || isCashOverdue(job, now)) ? UNFINISHED : group;
 }
 
 /** Returns what a dispatcher must know about a job's car. Empty if it is as expected. @param {LiveJob} job */
-export function carNote({ car, unbilled_ride }) {
+export function carNote(job) {
+    const { car, unbilled_ride } = job;
     if (unbilled_ride) return unbilledText(unbilled_ride);
+    if (isCashDue(job)) return 'The car gets no offers until its driver or you report the cash.';
     if (car?.left_without_start)
         return 'The car has left the pickup without Start. The passenger may be in it.';
     return car?.silent ? "The driver's phone has been silent for over a minute." : '';

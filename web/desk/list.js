@@ -9,10 +9,10 @@ import { country, duration, money, number, sentence, words } from '../format.js'
 import { emergencyNote } from '../incidents.js';
 import { labelOf, zoneOf } from '../names.js';
 import { empty } from '../ui.js';
-import { addressOf, carNote, groupOf, isLate, kindsOf, nameIn, STATUSES, TO_SETTLE } from './jobs.js';
+import { addressOf, carNote, groupOf, isLate, kindsOf, nameIn, STATUSES, UNFINISHED } from './jobs.js';
 import { clock, dayOf } from './when.js';
 
-const GROUPS = [...new Set([TO_SETTLE, ...Object.values(STATUSES).map(({ group }) => group)])];
+const GROUPS = [...new Set([UNFINISHED, ...Object.values(STATUSES).map(({ group }) => group)])];
 /** How many rows each key moves. @type {Record<string, number>} */
 const STEPS = { ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10, End: Infinity, Home: -Infinity };
 /** The statuses of payments that a dispatcher should know. @type {Record<string, string>} */

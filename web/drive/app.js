@@ -4,7 +4,7 @@ import { h } from '../dom.js';
 import { distance, duration, money } from '../format.js';
 import { accountRows, emergencyContacts, me, readContacts, startAccount } from '../phone/account.js';
 import { isPending, send, startCommands } from '../phone/commands.js';
-import { unlessRetryable } from '../phone/network.js';
+import { codeOf, unlessRetryable } from '../phone/network.js';
 import { office } from '../phone/office.js';
 import {
     actions,
@@ -48,6 +48,7 @@ import {
     settle,
     shift,
     startShift,
+    takeLateStep,
 } from './shift.js';
 import { openStatement } from './statement.js';
 import { openTrackerSetup, tracker } from './tracker.js';
@@ -328,9 +329,9 @@ await startCommands({
         await continueHail(command, response);
         return applied(command, response);
     },
-    refused(command, refusal) {
+    async refused(command, refusal) {
         answered(command);
-        complain(refusal);
+        if (!(await takeLateStep(command, codeOf(refusal)))) complain(refusal);
         readShift();
     },
 });

@@ -15,6 +15,7 @@ import {
     backUp,
     followRoute,
     hasBegun,
+    isBeforeStart,
     isOnDuty,
     offer,
     readShift,
@@ -115,7 +116,11 @@ function tick(ticks) {
     if (isPingDue()) ping();
     const own = duty.isElsewhere ? [] : shift.jobs;
     const aboard = own.filter(({ trip }) => hasBegun(afterSteps(trip, pendingSteps())));
-    if (here.now && isDue('trail')) for (const { trip } of aboard) void record(trip.trip_id, here.now);
+    // A driver who leaves the pickup may have forgotten Start, so the trail begins there.
+    const tracked = own.filter(
+        (job) => aboard.includes(job) || (job.at_pickup_ms && isBeforeStart(job.trip)),
+    );
+    if (here.now && isDue('trail')) for (const { trip } of tracked) void record(trip.trip_id, here.now);
     noteGap(aboard);
     if (isDue(aboard.some(({ hasGap }) => hasGap) ? 'uploadAfterGap' : 'upload')) uploadTrails();
     // After the loss of a node, thousands of phones reconnect. Their cursors spare them all reads.

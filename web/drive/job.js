@@ -36,7 +36,7 @@ import { kept, placeInput } from '../place-input.js';
 import { distanceM } from '../route.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
-import { amountDue, isPredictable, stepsOf } from './offline.js';
+import { amountDue, fromPickup, isPredictable, LEFT_PICKUP_M, stepsOf } from './offline.js';
 import {
     dismiss,
     hasBegun,
@@ -65,9 +65,8 @@ import { trailOf } from './trail.js';
 
 /** How long a new destination is sent again without a connection, in milliseconds. */
 const CHANGE_MS = 60_000;
-/** A car within this distance is at the pickup, and one beyond the second has left it, in metres. */
+/** A car within this distance is at the pickup, in metres. */
 const AT_PICKUP_M = 100;
-const LEFT_PICKUP_M = 300;
 const AMOUNT = { inputmode: 'decimal', pattern: '[0-9]+([.,][0-9]+)?' };
 const CODE = { inputmode: 'numeric', pattern: '[0-9]{4}', maxlength: 4, required: true };
 
@@ -152,7 +151,7 @@ async function end({ trip, extras = [] }, broken_off = false) {
     });
     const job = jobOf(trip.trip_id);
     if (!job) return;
-    const steps = [...job.steps, ...stepsOf(trip, pendingSteps())];
+    const steps = [...job.steps, ...stepsOf(trip, pendingSteps())].map((it) => fromPickup(job, it));
     job.due_minor = amountDue(job.trip, steps, await trailOf(trip.trip_id));
     await save();
 }
@@ -351,15 +350,15 @@ function itinerary({ trip_id: current }) {
 }
 
 /**
- * Asks a driver who has left the pickup without Start, because their ride would have no bill.
+ * Asks a driver who has left the pickup without Start, because their ride could not end.
  * @param {Trip} trip
  */
 function startReminder(trip) {
     const [job, place] = [jobOf(trip.trip_id), exactPlace()];
     if (!job || !place || hasBegun(trip) || trip.pickup.approximate) return null;
     const away_m = distanceM(place, trip.pickup);
-    job.wasAtPickup ||= away_m <= AT_PICKUP_M;
-    if (!job.wasAtPickup || away_m <= LEFT_PICKUP_M) return null;
+    if (away_m <= AT_PICKUP_M) job.at_pickup_ms = Date.now();
+    if (!job.at_pickup_ms || away_m <= LEFT_PICKUP_M) return null;
     const question = trip.delivery
         ? t('Do you have the parcel?')
         : t('Is {name} in your car?', { name: firstName(trip.rider.name) });
@@ -370,6 +369,17 @@ function startReminder(trip) {
         button(t('Start'), () => start(trip), 'chip', { disabled: isSending() }),
     );
 }
+
+/** @param {Trip} trip */
+const lateNote = ({ late_ride, payment_method }) =>
+    !!late_ride &&
+    note(
+        t('This ride was cancelled while you had no connection.'),
+        ' ',
+        payment_method === 'CASH'
+            ? t('It counts all the same.')
+            : t('You are paid when the rider or the office confirms it.'),
+    );
 
 /** @param {Job} job @param {Next} next @returns {Child[]} */
 function underWay(job, { title, place, label, act, other }) {
@@ -404,6 +414,7 @@ function underWay(job, { title, place, label, act, other }) {
             isDriving && typeof eta_sec === 'number' && minutes(eta_sec),
         ),
         startReminder(trip),
+        lateNote(trip),
         !!pickup_at_ms &&
             !hasBegun(trip) &&
             note(h('strong', t('Booked for {time}', { time: when(pickup_at_ms) }))),
@@ -544,7 +555,10 @@ function ended(job) {
     return [
         lead(t('Ride complete'), paid),
         share,
-        !trip.street_rider && !trip.delivery && stars(t('How was {name}?', { name }), job.stars ?? 0, rate),
+        lateNote(trip) ||
+            (!trip.street_rider &&
+                !trip.delivery &&
+                stars(t('How was {name}?', { name }), job.stars ?? 0, rate)),
         done,
     ];
 }

@@ -1,5 +1,6 @@
 // Measures a ride from the trail that this phone has recorded, by the rules of `domain/src/pricing/meter.rs`
-// and `measure.rs`. The phone does not know the firm's top speed, and assumes the default.
+// and `measure.rs`. The phone does not know the firm's top speed, and assumes the default. It has no
+// roads either, so it bridges gaps by straight lines.
 
 import { GOOD_ACCURACY_M } from '../phone/fix.js';
 import { distanceM } from '../route.js';
@@ -13,6 +14,8 @@ import { distanceM } from '../route.js';
 
 const STEP_MIN_M = 10;
 const PEAK_SPEED_M_PER_MS = 0.07;
+const TOP_SPEED_M_PER_MS = 150 / 3_600;
+const JUMP_MIN_M = 200;
 const STOP_RADIUS_M = 100;
 const ARRIVAL_RADIUS_M = 500;
 const GAP_MS = 30_000;
@@ -22,8 +25,39 @@ const BLACKOUT_MS = 600_000;
 /** @param {Press} press @returns {Recorded[]} */
 const fixAt = ({ place, at_ms }) => (place ? [{ ...place, accuracy_m: 0, recorded_at_ms: at_ms }] : []);
 
+/** @param {Recorded} from @param {Recorded} to */
+const isTooFar = (from, to) =>
+    distanceM(from, to) >
+    Math.max(JUMP_MIN_M, (to.recorded_at_ms - from.recorded_at_ms) * TOP_SPEED_M_PER_MS);
+
 /**
- * Drops coarse fixes and repeats. Of two fixes that no car can connect, it keeps the one nearer to the trail
+ * Drops coarse fixes, and the stretches into which the car has jumped, if it has jumped back.
+ * @param {Recorded[]} fixes
+ */
+function withoutExcursions(fixes) {
+    /** @type {Recorded[]} */
+    const kept = [];
+    /** The last fix before a jump, and that place moved by all jumps since. */
+    let [before, shifted] = /** @type {(Recorded | undefined)[]} */ ([]);
+    for (const fix of fixes.filter(({ accuracy_m }) => accuracy_m <= GOOD_ACCURACY_M)) {
+        const last = kept.at(-1);
+        if (before && fix.recorded_at_ms - before.recorded_at_ms > BLACKOUT_MS) before = undefined;
+        if (last && isTooFar(last, fix)) {
+            const from = before && shifted ? shifted : last;
+            shifted = { ...fix, lat: from.lat + fix.lat - last.lat, lng: from.lng + fix.lng - last.lng };
+            before ??= last;
+            if (3 * distanceM(before, shifted) < 2 * distanceM(last, fix) && !isTooFar(before, fix)) {
+                kept.length = kept.indexOf(before) + 1;
+                before = undefined;
+            }
+        }
+        kept.push(fix);
+    }
+    return kept;
+}
+
+/**
+ * Drops repeats. Of two fixes that no car can connect, it keeps the one nearer to the trail
  * so far.
  * @param {Recorded[]} fixes
  * @param {LatLng} pickup
@@ -33,8 +67,7 @@ function usable(fixes, pickup) {
     const kept = [];
     for (const [n, fix] of fixes.entries()) {
         const [previous, pending, settled] = [fixes[n - 1], kept.at(-1), kept.at(-2) ?? pickup];
-        const isRepeat = previous && previous.accuracy_m <= GOOD_ACCURACY_M && !distanceM(previous, fix);
-        if (isRepeat || fix.accuracy_m > GOOD_ACCURACY_M) continue;
+        if (previous && !distanceM(previous, fix)) continue;
         const reach_m = (fix.recorded_at_ms - (pending?.recorded_at_ms ?? 0)) * PEAK_SPEED_M_PER_MS;
         if (!pending || distanceM(pending, fix) <= reach_m) kept.push(fix);
         else if (distanceM(settled, fix) < distanceM(settled, pending)) kept.splice(-1, 1, fix);
@@ -76,7 +109,7 @@ function follow(fixes, pickup, start_ms) {
 export function measure(trip, [start, end], trail, pausedMs) {
     const { pickup, destination, estimated_distance_m, estimated_duration_sec } = trip;
     const points = trail.filter(({ recorded_at_ms: ms }) => start.at_ms <= ms && ms <= end.at_ms);
-    const fixes = usable([...fixAt(start), ...points, ...fixAt(end)], pickup);
+    const fixes = usable(withoutExcursions([...fixAt(start), ...points, ...fixAt(end)]), pickup);
     const wayUntil = (/** @type {number} */ ms) =>
         follow(
             fixes.filter((fix) => fix.recorded_at_ms <= ms),

@@ -2,6 +2,7 @@
 // follows `domain/src/pricing/fare.rs`.
 
 import { metresOf } from '../format.js';
+import { distanceM } from '../route.js';
 import { measure } from './meter.js';
 
 /** @import { Command } from '../phone/commands.js' */
@@ -46,6 +47,20 @@ export function afterSteps(trip, steps) {
         trip.stops_version = stops_version + 1;
     }
     return trip;
+}
+
+/** A car beyond this distance has left the pickup, in metres. */
+export const LEFT_PICKUP_M = 300;
+
+/**
+ * Moves a Start that was pressed away from the pickup to the time when the car left there. Other steps stay.
+ * @param {{ trip: Trip, at_pickup_ms?: number }} job
+ * @param {Command} step
+ */
+export function fromPickup({ trip: { pickup }, at_pickup_ms }, step) {
+    const { location } = /** @type {Body} */ (step.body);
+    const isLate = at_pickup_ms && location && distanceM(location, pickup) > LEFT_PICKUP_M;
+    return isLate ? { ...step, pressed_ms: at_pickup_ms, body: { location: pickup } } : step;
 }
 
 /** Rounds half up to what coins can pay. @param {Trip} trip @param {number} minor */

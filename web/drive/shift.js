@@ -5,7 +5,7 @@ import { Refusal, sleep } from '../api.js';
 import { t } from '../texts.js';
 import { Url, url } from '../url.js';
 import { me } from '../phone/account.js';
-import { isPending, requestOptions, stalledSteps } from '../phone/commands.js';
+import { isPending, pendingSteps, requestOptions, stalledSteps } from '../phone/commands.js';
 import { background, call, codeOf, network, unlessRetryable } from '../phone/network.js';
 import { lineUpTo } from '../phone/parts.js';
 import { here } from '../phone/position.js';
@@ -13,7 +13,7 @@ import { complain, render, say } from '../phone/shell.js';
 import { recall, remember, Table } from '../phone/store.js';
 import { advance, legOf, lengthM } from '../route.js';
 import { applyOrders, copiedTrips, exchange, finishedTrips, forgetOld, hasEditedCopy } from './backup.js';
-import { afterSteps } from './offline.js';
+import { afterSteps, isPredictable, stepsOf } from './offline.js';
 import { prune, upload, uploadAgain } from './trail.js';
 
 /** @import { Command } from '../phone/commands.js' */
@@ -30,7 +30,7 @@ import { prune, upload, uploadAgain } from './trail.js';
  * @property {boolean} [isPutAside] true if the driver has turned to another trip while the end waits for the
  *     network
  * @property {boolean} [hasGap] true if the cluster has missed live positions of this ride
- * @property {boolean} [wasAtPickup] true if the car has been there
+ * @property {number} [at_pickup_ms] when the car was last there before the Start
  * @property {number} [earned_minor] the driver's share, after the end
  * @property {number} [stars] the driver's rating of the rider
  */
@@ -84,6 +84,8 @@ export const isOnDuty = () => !!shift.driver && shift.driver.status !== 'offline
 export const isOver = ({ status }) => status === 'COMPLETED' || status === 'CANCELLED';
 /** @param {Trip} trip */
 export const hasBegun = ({ status }) => status === 'IN_PROGRESS' || status === 'PAUSED';
+/** @param {Trip} trip */
+export const isBeforeStart = (trip) => !hasBegun(trip) && !isOver(trip);
 /** @param {Trip} trip */
 export const isCashDue = (trip) =>
     trip.status === 'COMPLETED' && trip.payment_method === 'CASH' && trip.payment_status === 'PENDING';
@@ -139,10 +141,16 @@ export function setOffer(next) {
     render();
 }
 
-/** Takes the state of a trip, unless a newer one is known. @param {Trip} trip */
-function take(trip) {
+/**
+ * Takes the state of a trip, unless a newer one is known. A late ride is shown as if its trip went on.
+ * @param {Trip} sent
+ */
+function take(sent) {
+    const trip = { ...sent, ...sent.late_ride };
     trip.rider.name ||= t('Passenger');
     const known = jobOf(trip.trip_id);
+    // The steps that still wait may turn a cancellation into a late ride.
+    if (known && trip.status === 'CANCELLED' && stepsOf(trip, pendingSteps()).length) return known;
     const steps = trip.transitions.length - (known?.trip.transitions.length ?? 0);
     const job = known ?? { trip, steps: [] };
     if (!known) shift.jobs.push(job);
@@ -183,6 +191,25 @@ export async function applied(command, response) {
     }
     readMissing();
     return save();
+}
+
+/**
+ * Takes the refusal of a step. Returns true if the driver need not see it, because the trip has a late ride,
+ * or the steps after this one may begin one.
+ * @param {Command} step
+ * @param {string | null | undefined} code
+ */
+export async function takeLateStep(step, code) {
+    const job = shift.jobs.find(({ trip }) => step.path.includes(trip.trip_id));
+    if (!job || !isPredictable(step)) return false;
+    // A report of cash that comes too late is left to the office.
+    if (code === 'CASH_NOT_DUE' && job.trip.late_ride) await dismiss(job);
+    if (code !== 'TRIP_CANCELLED') return false;
+    /** @type {Trip | null} */
+    const trip = await call('GET', url('/v1/trips/{id}', { id: job.trip.trip_id })).catch(() => null);
+    changes += 1;
+    if (trip?.late_ride) take(trip);
+    return !!trip?.late_ride || stepsOf(job.trip, pendingSteps()).length > 1;
 }
 
 /**
@@ -306,7 +333,7 @@ const readDetails = background(async () => {
     if (isOver(job.trip)) {
         job.earned_minor ??=
             (await call('GET', url('/v1/trips/{id}/receipt', { id: trip_id }))).driver_minor ?? 0;
-    } else {
+    } else if (!job.trip.late_ride) {
         job.extras ??= (await call('GET', url('/v1/trips/{id}/extras', { id: trip_id }))).extras;
         const leg = legOf(job.trip);
         if (shift.route?.leg !== leg) {
@@ -347,7 +374,9 @@ async function tidy() {
         );
         await save();
     }
-    await prune((trip) => !finished.has(trip) && (!!jobOf(trip) || isDismissed(trip)));
+    // The copy of a cancelled trip is finished while its late ride goes on.
+    const isOpen = (/** @type {Job | undefined} */ job) => !!job && !isOver(job.trip);
+    await prune((id) => (finished.has(id) ? isOpen(jobOf(id)) : !!jobOf(id) || isDismissed(id)));
 }
 
 /**

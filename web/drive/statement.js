@@ -21,6 +21,7 @@ const KINDS = {
     REDUCTION: t('Reduced by the office'),
     TIP: t('Tip after the ride'),
     RAISE: t('Added later'),
+    LATE_RIDE: t('Ride after a cancellation'),
     CASH_KEPT: t('Cash that you have'),
     REVERSAL: t('Billed twice'),
 };

@@ -161,12 +161,13 @@ async function read(id, signal, car) {
         remember(trip.driver_id, trip.driver.name);
     }
     if (rider) remember(booking.rider_id, rider.name);
-    const [receipt, payment] = await Promise.all([
+    const receipt =
         trip && over(trip)
-            ? maybe(get(url('/v1/trips/{id}/receipt', { id: trip.trip_id }), { signal }))
-            : null,
-        trip?.payment_id ? maybe(get(url('/v1/payments/{id}', { id: trip.payment_id }), { signal })) : null,
-    ]);
+            ? await maybe(get(url('/v1/trips/{id}/receipt', { id: trip.trip_id }), { signal }))
+            : null;
+    // The receipt knows whether a late ride has taken the place of a fee.
+    const id = (receipt ?? trip)?.payment_id;
+    const payment = id ? await maybe(get(url('/v1/payments/{id}', { id }), { signal })) : null;
     const last = trip?.current_location;
     const phone = rider?.phone ?? null;
     return { booking, trip, explanation, receipt, payment, trail, phone, car: last ? pointOf(last) : car };

@@ -33,6 +33,7 @@ const KINDS = {
     REDUCTION: 'Bill reduced',
     TIP: 'Tip after the ride',
     RAISE: 'Bill raised',
+    LATE_RIDE: 'Ride after a cancellation',
     CASH_KEPT: 'Cash received later',
     REVERSAL: 'Billed in another region',
 };
@@ -54,6 +55,7 @@ function statementSums(entries, currency) {
         ['Cash kept by the driver', change('RIDE', 'CASH_KEPT') - earned],
         ['Tips after rides', change('TIP')],
         ['Raised bills', change('RAISE')],
+        ['Rides after cancellations', change('LATE_RIDE')],
         ['Reduced bills', change('REDUCTION', 'REVERSAL')],
         ['Credits and debits', change('CREDIT', 'DEBIT', 'WITHHOLD')],
         ['Paid out', change('PAYOUT')],

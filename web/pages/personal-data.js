@@ -55,10 +55,10 @@ async function withTrip(booking, reader) {
     ]);
     const payment = (/** @type {{ payment_id?: string } | undefined} */ of) =>
         of?.payment_id ? readOrNull(url('/v1/payments/{id}', { id: of.payment_id }), reader) : null;
-    const [paid, late_tip, ...raises] = await Promise.all(
-        [trip, receipt?.late_tip, ...(receipt?.raises ?? [])].map(async (of) => payment(of)),
+    const [paid, late_ride_payment, late_tip, ...raises] = await Promise.all(
+        [trip, trip?.late_ride, receipt?.late_tip, ...(receipt?.raises ?? [])].map(async (of) => payment(of)),
     );
-    return { booking, trip, receipt, trail, payment: paid, late_tip, raises };
+    return { booking, trip, receipt, trail, payment: paid, late_ride_payment, late_tip, raises };
 }
 
 /** Returns all data about a rider or driver. @param {PersonUrl} path @param {string} id */

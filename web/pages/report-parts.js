@@ -41,6 +41,7 @@ export const OUTCOMES = {
     CORRECTION: 'Dispute or correction',
     TIP: 'Tip after the ride',
     RAISE: 'Bill raised',
+    LATE_RIDE: 'Ride after a cancellation',
     CASH_PAYMENT: 'Paid later in cash',
     CREDIT: 'Credit to the driver',
     DEBIT: 'Charge to the driver',

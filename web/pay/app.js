@@ -16,7 +16,7 @@ import {
     warning,
     when,
 } from '../phone/parts.js';
-import { lookUpOnReturn, payWithBank } from '../phone/paying.js';
+import { leaveFor, lookUpOnReturn, payWithBank, returnUrl } from '../phone/paying.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 
@@ -25,6 +25,8 @@ import { url } from '../url.js';
 
 /** The bank must not learn the token, so the address to which it returns has none, and this tab keeps it. */
 const TOKEN = 'hansom.pay.token';
+/** The provider's reference of the card that the payer has left to enter. */
+const SETUP = 'hansom.pay.setup';
 const token = location.hash.slice(1) || (sessionStorage.getItem(TOKEN) ?? '');
 sessionStorage.setItem(TOKEN, token);
 history.replaceState(null, '', `${location.pathname}#${token}`);
@@ -48,6 +50,26 @@ async function read() {
     if (shown.status !== 'PROCESSING') return shown;
     draw(note(t('Paying…')));
     return lookUpOnReturn(post);
+}
+
+/** Leaves for the provider's page, on which the payer enters a card for this bill. */
+async function enterCard() {
+    const body = { return_url: returnUrl() };
+    const checkout = await request('POST', url('/v1/payment-link/checkout'), { body, ...access });
+    sessionStorage.setItem(SETUP, checkout.setup);
+    leaveFor(checkout.url);
+    return read();
+}
+
+/** Pays with the card that the payer has just entered, if they have. */
+async function begin() {
+    const setup = sessionStorage.getItem(SETUP);
+    sessionStorage.removeItem(SETUP);
+    const bill = await read();
+    if (!setup) return bill;
+    return payWithBank((action, { body, ...rest }) =>
+        post(action, { ...rest, body: action === 'pay' ? { ...body, setup } : body }),
+    );
 }
 
 /** @param {LinkedBill} bill @returns {Child[]} */
@@ -83,16 +105,17 @@ function choices(bill) {
     const { status, payment_method } = bill;
     if (status === 'PAID') return [note(t('This bill is paid. Thank you.'))];
     if (status === 'WRITTEN_OFF') return [note(t('The office has waived this bill.'))];
-    const label =
-        { WALLET: t('Pay from your wallet'), ACCOUNT: t('Charge it to the account') }[payment_method] ??
-        t('Pay by card');
+    const label = { WALLET: t('Pay from your wallet'), ACCOUNT: t('Charge it to the account') }[
+        payment_method
+    ];
     const object = () => draw(objectionForm(bill));
     return [
         (status === 'FAILED' ? warning : note)(unpaidText(bill)),
         actions(
             mayObject(bill) && button(t('Object'), object),
-            button(label, () => run(() => payWithBank(post)), 'main'),
+            button(label ?? t('Pay by card'), () => run(() => payWithBank(post)), 'main'),
         ),
+        !label && !!bill.card && button(t('Use another card'), () => run(enterCard)),
     ];
 }
 
@@ -132,13 +155,15 @@ async function run(step) {
     } catch (error) {
         if (!(error instanceof Refusal)) throw error;
         const { code, status } = error.problem;
-        if (code === 'BILL_DECIDED') return run(read);
+        // The last one means that the payer has left the provider's page without a card.
+        if (['BILL_DECIDED', 'PAYMENT_SETTLED', 'CARD_NOT_READY'].includes(code ?? '')) return run(read);
+        if (code === 'CARD_MISSING') return run(enterCard);
         if (status === 404) return show(sheet, lead(t('This link has ended')));
         const why = code
             ? t('That did not work. Try again, or call the office ({code}).', { code })
             : t('There is no connection. Try again.');
         draw(
-            warning(code === 'CARD_MISSING' ? t('You have no card.') : why),
+            warning(why),
             button(t('OK'), () => run(read)),
         );
     }
@@ -147,4 +172,4 @@ async function run(step) {
 document.title = t('Your bill');
 document.body.append(h('main', sheet));
 addEventListener('hashchange', () => location.reload());
-await run(read);
+await run(begin);

@@ -12,6 +12,9 @@ const REVIEWS = {
     ABOVE_QUOTE: t('It is more than twice the expected price.'),
     UNPROVEN: t('We could not confirm that the ride went as booked.'),
     ALLOWANCE: t('It is more than we charge in one day without asking you.'),
+    LATE_RIDE: t(
+        'The ride was cancelled, but its driver reports that you rode. If you did not, or paid in the car, object.',
+    ),
 };
 
 /** @type {Record<string, string>} */

@@ -3,7 +3,7 @@
 import { config, request } from '../api.js';
 import { h } from '../dom.js';
 import { accountRows, emergencyContacts, me, readContacts, startAccount } from '../phone/account.js';
-import { startCommands } from '../phone/commands.js';
+import { send, startCommands } from '../phone/commands.js';
 import { emergency, Incident } from '../phone/incident.js';
 import { background, call, codeOf, network } from '../phone/network.js';
 import { office } from '../phone/office.js';
@@ -12,10 +12,10 @@ import { here, located, point } from '../phone/position.js';
 import { emergencyButton } from '../phone/safety.js';
 import { complain, mount, openPanel, render, say } from '../phone/shell.js';
 import { t } from '../texts.js';
-import { url } from '../url.js';
+import { Url, url } from '../url.js';
 import { syncHistory } from './back.js';
 import { bookedRide, draft, prices, readPrices, setDraft, startDraft } from './draft.js';
-import { carOf, journeyScreen } from './following.js';
+import { cancel, carOf, journeyScreen } from './following.js';
 import { bookingRow, openHistory } from './history.js';
 import { follow, isOpen, journey, readJourney, startJourney, take } from './journey.js';
 import { editPlaces, placesScreen, recentPlaces } from './places.js';
@@ -157,7 +157,15 @@ async function applied({ name }, response) {
 }
 
 /** @param {Command} command @param {unknown} refusal */
-async function refused({ name }, refusal) {
+async function refused({ name, path, body }, refusal) {
+    // During a rolling upgrade, a node of the previous release knows no bound for the fee.
+    if (name === 'cancel' && codeOf(refusal) === 'BAD_REQUEST' && 'max_fee_minor' in Object(body))
+        return void setTimeout(() => void send(name, 'POST', new Url(path)), 1_000);
+    if (codeOf(refusal) === 'PRICE_NOT_ACCEPTED') {
+        say(t('The price has changed, so nothing was done.'));
+        if (name === 'cancel' && journey) cancel(journey).catch(complain);
+        return readJourney();
+    }
     if (name === 'another-car' && codeOf(refusal) === 'WAIT_LONGER') say(t('Your driver is still coming.'));
     else complain(refusal);
     if (name === 'stops') await setDraft(null);

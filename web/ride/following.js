@@ -64,18 +64,28 @@ const stopsAhead = ({ stops = [] }) => stops.filter(({ status }) => status === '
 export const carOf = ({ driver: { vehicle } }) =>
     [vehicle.color, vehicle.make, vehicle.model].filter(Boolean).join(' ');
 
-/** Names the fee before it cancels. @param {Journey} journey */
-async function cancel({ booking, trip }) {
+/** Names the fee before it cancels, and accepts no higher one. @param {Journey} journey */
+export async function cancel({ booking, trip, is_silent }) {
     const path =
         trip && url('/v1/policies/cancellation-fee', { trip_id: trip.trip_id, cancelled_by: 'RIDER' });
     const fee = path && (await patiently('GET', path));
-    const cost = fee?.fee_minor
-        ? t('Your driver is on the way, so this costs {amount}.', {
-              amount: money(fee.fee_minor, fee.currency),
-          })
-        : t('This is free of charge.');
+    const max_fee_minor = fee?.fee_minor ?? 0;
+    const amount = money(max_fee_minor, booking.currency);
+    const cost = !max_fee_minor
+        ? t('This is free of charge.')
+        : is_silent && trip?.promised_at_ms
+          ? t(
+                'We cannot see the car. Cancelling costs {amount} now, and is free from {time} if that lasts.',
+                {
+                    amount,
+                    // The page shows minutes, and must not promise too early a one.
+                    time: when(trip.promised_at_ms + 59_999),
+                },
+            )
+          : t('Your driver is on the way, so this costs {amount}.', { amount });
+    const cancellation = url('/v1/bookings/{id}/cancel', { id: booking.booking_id });
     if (await ask(t('Cancel this booking?'), () => [h('p', cost)], t('Yes, cancel'), 'bad'))
-        await send('cancel', 'POST', url('/v1/bookings/{id}/cancel', { id: booking.booking_id }));
+        await send('cancel', 'POST', cancellation, { max_fee_minor });
 }
 
 /** @param {Booking} booking */
@@ -95,9 +105,9 @@ function share({ booking_id }) {
 
 /** @param {Trip} trip */
 function changeRoute(trip) {
-    const { trip_id, stops_version = 0, pickup, destination } = trip;
+    const { trip_id, stops_version = 0, pickup, destination, currency } = trip;
     const places = [pickup, ...stopsAhead(trip), destination.unknown ? null : destination];
-    editPlaces({ places, change: { trip_id, stops_version } });
+    editPlaces({ places, change: { trip_id, stops_version, currency } });
 }
 
 /** @param {Journey} journey */
@@ -386,11 +396,16 @@ function failed(journey) {
           ? lead(t('No driver found'), t('No car could come in time. You have not been charged.'))
           : isNoShow
             ? lead(t('Your driver has left'), t('They waited at the pickup, and did not find you.'))
-            : lead(
-                  t('Booking cancelled'),
-                  booking.cancelled_by === 'RIDER' ? '' : t('We could not serve this booking.'),
-              );
-    const fee = trip && (journey.payment?.total_minor ?? trip.cancellation_fee_minor);
+            : booking.cancellation_reason === 'IN_EARLIER_CAR'
+              ? lead(
+                    t('No other car is coming'),
+                    t('Your first driver reports that they have picked you up. If not, please book again.'),
+                )
+              : lead(
+                    t('Booking cancelled'),
+                    booking.cancelled_by === 'RIDER' ? '' : t('We could not serve this booking.'),
+                );
+    const fee = trip && !trip.late_ride && (journey.payment?.total_minor ?? trip.cancellation_fee_minor);
     return [
         head,
         trip &&
@@ -398,6 +413,13 @@ function failed(journey) {
             note(
                 h('strong', t('Cancellation fee: {amount}.', { amount: money(fee, trip.currency) }), ' '),
                 paymentText(trip),
+            ),
+        !!trip?.late_ride &&
+            !!trip.cancellation_fee_minor &&
+            note(
+                t(
+                    'Your driver reports that you rode all the same. If you pay that ride, its fee is returned.',
+                ),
             ),
         billNotes(),
         actions(button(t('Book again'), again), button(t('Done'), goHome, 'main')),

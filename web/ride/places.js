@@ -1,11 +1,12 @@
 // The screen on which the rider names the pickup, the stops and the destination.
 
 import { h } from '../dom.js';
+import { money } from '../format.js';
 import { isPending, send } from '../phone/commands.js';
 import { patiently } from '../phone/network.js';
 import { actions, button, icon, lead, roundButton } from '../phone/parts.js';
 import { exactPlace, here, point } from '../phone/position.js';
-import { map, render } from '../phone/shell.js';
+import { ask, complain, map, render } from '../phone/shell.js';
 import { kept, placeInput } from '../place-input.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
@@ -19,6 +20,8 @@ import { rider } from './rider.js';
 
 const STOPS_MAX = 3;
 const RECENT_MAX = 4;
+/** The car drives on while the rider decides, so the estimate may rise by this factor. */
+const PRICE_DRIFT = 1.05;
 
 /** One for each of the draft's `places`. @type {Field[]} */
 let fields = [];
@@ -94,16 +97,26 @@ function rearrange(next) {
     focusNext();
 }
 
-/** @param {Draft} draft */
-function save(draft) {
+/** Goes on to the prices. A new route of a trip is saved once the rider has seen its price. @param {Draft} draft */
+async function save(draft) {
     if (!draft.change) return revise({ step: 'prices' });
     const { stops, destination } = wayOf(draft);
-    const { trip_id, stops_version } = draft.change;
-    return send('stops', 'PUT', url('/v1/trips/{id}/stops', { id: trip_id }), {
-        stops,
-        destination,
-        stops_version,
-    });
+    const { trip_id, stops_version, currency } = draft.change;
+    const [path, body] = [
+        url('/v1/trips/{id}/stops', { id: trip_id }),
+        { stops, destination, stops_version },
+    ];
+    const refusal = await patiently('PUT', path, { body: { ...body, max_fare_minor: 0 } }).catch(
+        (error) => error,
+    );
+    const price_minor = refusal?.problem?.price_minor;
+    if (!price_minor) {
+        if (refusal instanceof Error) complain(refusal);
+        return setDraft(null);
+    }
+    const price = t('The whole ride then costs about {amount}.', { amount: money(price_minor, currency) });
+    if (await ask(t('Change your route'), () => [h('p', price)], t('Confirm')))
+        await send('stops', 'PUT', path, { ...body, max_fare_minor: Math.ceil(price_minor * PRICE_DRIFT) });
 }
 
 /** @param {Draft} draft @returns {Screen} */
@@ -142,10 +155,7 @@ export function placesScreen(draft) {
                 button([icon('pin'), t('On the map')], () => pin(missing ?? fields.at(-1) ?? null), 'chip'),
             ),
             h('ol', { key: 'route', class: 'stops route' }, ...fields.map(line)),
-            !missing &&
-                button(draft.change ? t('Save the route') : t('See prices'), () => save(draft), 'main', {
-                    disabled: isPending('stops'),
-                }),
+            !missing && button(t('See prices'), () => save(draft), 'main', { disabled: isPending('stops') }),
         ],
     };
 }

@@ -23,7 +23,8 @@ const ATTEMPTS_TIMEOUT: Duration = Duration::from_millis(100);
 impl Dispatcher {
     /// Cancels a booking for its rider or an operator, with its trip if it has one.
     pub(crate) async fn cancel(&self, request: CancelBooking) -> Result<Booking, Refusal> {
-        let CancelBooking { booking: id, rider, reason, staff, idempotency } = request;
+        let CancelBooking { booking: id, rider, reason, staff, idempotency, max_fee_minor } =
+            request;
         let booking = self.store.booking(id).await?;
         if rider.is_some_and(|rider| rider != booking.rider) {
             return Err(Code::Unauthorized.into());
@@ -46,6 +47,7 @@ impl Dispatcher {
             region,
             staff,
             is_silent,
+            max_fee_minor,
         };
         let cancelled: Booking = self.store.propose(idempotency, command).await?;
         if rider.is_some() {

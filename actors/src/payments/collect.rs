@@ -10,13 +10,12 @@ use domain::payments::provider::{
 use domain::pricing::limit::Limit;
 use domain::seeded_bugs::SeededBug;
 use ledger::BoxFuture;
-use proto::RiderId;
 use proto::code::{Code, Refusal};
 use proto::machine::Level;
 use proto::record::Payment;
 use proto::record::command::{Command, Idempotency};
 use proto::record::payments::{Card, CashReceiver, Charge, Failure, PaymentState};
-use proto::rpc::{Challenge, SettleBill};
+use proto::rpc::{Challenge, PayAgain, SettleBill};
 use tracing::{debug, error, warn};
 
 /// The first delays between polls of the provider for a pending payment, in milliseconds.
@@ -207,7 +206,7 @@ impl Processor {
             // The first attempt for a bill is automatic. The payer starts all others in the app,
             // and so is present to authenticate.
             let return_url = state.return_url.clone();
-            let is_automatic = attempt == 1 && self.id.is_bill();
+            let is_automatic = attempt == 1 && !self.id.is_tip();
             let payer = if is_automatic { Payer::Absent } else { Payer::Present { return_url } };
             self.ensure_payments_enabled()?;
             intent = self.call(|provider| provider.confirm(committed, payer)).await?;
@@ -401,10 +400,9 @@ impl Processor {
     pub(super) async fn pay(
         &self,
         state: &mut RetryState,
-        rider: RiderId,
-        idempotency: Option<Idempotency>,
-        return_url: Option<String>,
+        request: PayAgain,
     ) -> Result<Progress, Refusal> {
+        let PayAgain { rider, idempotency, return_url, card, .. } = request;
         let payment = self.store.payment(self.id).await?;
         if payment.payer != rider {
             return Err(Code::Unauthorized.into());
@@ -426,12 +424,13 @@ impl Processor {
         let readiness = if matches!(payment.state, PaymentState::Waiting(_)) {
             Ok(RetryReadiness::Ready { cancelled: None })
         } else {
-            let saved = self.store.rider(rider).await?.card.ok_or(Code::CardMissing)?;
-            self.prepare_retry(state, &payment, saved).await
+            let saved = self.store.rider(rider).await?.card;
+            let card = card.as_deref().cloned().or(saved).ok_or(Code::CardMissing)?;
+            self.prepare_retry(state, &payment, card).await
         };
         match readiness {
             Ok(RetryReadiness::Ready { cancelled }) => {
-                let command = Command::PayAgain { payment: self.id, cancelled };
+                let command = Command::PayAgain { payment: self.id, cancelled, card };
                 self.commit_and_collect(state, idempotency, command).await
             }
             Ok(RetryReadiness::UnderWay) => self.look_up(state).await,

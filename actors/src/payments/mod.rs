@@ -13,6 +13,7 @@
 //! An intent succeeds at most once, so even an actor of a former leader does no harm.
 
 mod collect;
+pub(crate) mod fee;
 mod refund;
 
 use crate::IN_FLIGHT_MAX;
@@ -31,9 +32,11 @@ use proto::quota::{FairPool, Holder, Permit};
 use proto::record::command::{Command, Idempotency};
 use proto::record::payments::{CashReceiver, PaymentState, RefundState};
 use proto::record::{Key, Payment, Refunds, Trip};
-use proto::rpc::{Challenge, GetBills, GetPayments, PaymentReply, RefundPayment, SettleBill};
+use proto::rpc::{
+    Challenge, GetBills, GetPayments, PayAgain, PaymentReply, RefundPayment, SettleBill,
+};
 use proto::slot::frozen_hash;
-use proto::{BookingId, GroupId, PaymentId, RiderId, TripId, WallMs};
+use proto::{BookingId, GroupId, PaymentId, TripId, WallMs};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
@@ -64,12 +67,7 @@ pub(crate) enum Message {
     /// Read the records and continue what is under way.
     Resume,
     /// Pay a waiting bill, or charge the card again after a failure.
-    Pay {
-        rider: RiderId,
-        idempotency: Option<Idempotency>,
-        return_url: Option<String>,
-        reply: ReplySender<PaymentReply>,
-    },
+    Pay { request: PayAgain, reply: ReplySender<PaymentReply> },
     /// Query the provider for the state. With `audit`, also for the refunds and disputes.
     LookUp { audit: bool, reply: ReplySender<PaymentReply> },
     /// Cancel the intent and give up the amount.
@@ -166,9 +164,8 @@ impl Actor for PaymentActor {
         let Self { processor, retries: state, .. } = self;
         let next_poll = match message {
             Message::Resume => processor.resume(state).await,
-            Message::Pay { rider, idempotency, return_url, reply } => {
-                let work = processor.pay(state, rider, idempotency, return_url);
-                processor.respond(reply, Box::pin(work)).await
+            Message::Pay { request, reply } => {
+                processor.respond(reply, Box::pin(processor.pay(state, request))).await
             }
             Message::LookUp { audit, reply } => {
                 let work = async {

@@ -235,11 +235,7 @@ impl Handlers {
             // Payments
             GetPayments(rpc) => self.payments.list(rpc).await,
             PayAgain(rpc) => {
-                let rider = rpc.rider;
-                let idempotency = rpc.idempotency;
-                let return_url = rpc.return_url;
-                let message =
-                    |reply| payments::Message::Pay { rider, idempotency, return_url, reply };
+                let message = |reply| payments::Message::Pay { request: rpc.clone(), reply };
                 self.payments.request(rpc.payment, message).await
             },
             LookUpPayment(rpc) => {

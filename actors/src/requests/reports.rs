@@ -28,7 +28,13 @@ fn payment_key(line: &Line) -> Option<Key> {
     if line.row.kind == RowKind::Raise {
         return None;
     }
-    let id_of = if line.row.kind == RowKind::Tip { PaymentId::of_tip } else { PaymentId::of };
+    let id_of = if line.row.kind == RowKind::Tip {
+        PaymentId::of_tip
+    } else if line.row.kind == RowKind::LateRide {
+        PaymentId::of_late_ride
+    } else {
+        PaymentId::of
+    };
     line.row.ride.trip.map(|(trip, _)| Key::Payment(id_of(trip)))
 }
 

@@ -7,11 +7,14 @@ use crate::store::{malformed, refusal};
 use domain::payments::totals::{DAYS_MAX, Totals};
 use domain::payments::{accounts, earnings};
 use domain::rides::booking::schedule::DESK_AHEAD_MAX_MS;
+use domain::rides::trip::{earned_amounts, late_ride};
 use ledger::Reach;
 use proto::code::{Code, Refusal};
 use proto::record::daybook::Row;
-use proto::record::payments::{AdjustmentKind, DayTotal, PaymentState};
+use proto::record::payments::{Adjustment, AdjustmentKind, DayTotal, PaymentState};
 use proto::record::people::party::Party;
+use proto::record::pricing::fare::Currency;
+use proto::record::rides::trip::Earned;
 use proto::record::{Key, Payment, Trip};
 use proto::rpc::{DriverAdjustments, GetTotals};
 use proto::{BookingId, DriverId, PaymentId, RiderId, Slot, TripId, WallMs, codec};
@@ -62,10 +65,14 @@ impl Reports {
             let page =
                 self.store.trips_of(driver, before, PAGE_SIZE, Reach::Between(first, end)).await?;
             for driven in &page {
-                if let Some(earned) = driven.earned {
-                    let change_minor = revisions.get(&driven.trip).copied().unwrap_or(0);
-                    let minor = earned.driver_minor.saturating_add_signed(change_minor);
-                    totals.add(days, driven.at, earned.currency, minor, 0);
+                let revision = revisions.get(&driven.trip).copied();
+                // A trip that was cancelled without a fee can still earn a late ride.
+                if let Some(currency) =
+                    driven.earned.map(|it| it.currency).or(revision.map(|it| it.0))
+                {
+                    let earned_minor = driven.earned.map_or(0, |it| it.driver_minor);
+                    let minor = earned_minor.saturating_add_signed(revision.map_or(0, |it| it.1));
+                    totals.add(days, driven.at, currency, minor, 0);
                 }
             }
             match page.last() {
@@ -83,7 +90,7 @@ impl Reports {
         &self,
         driver: DriverId,
         first: WallMs,
-    ) -> Result<BTreeMap<TripId, i64>, Refusal> {
+    ) -> Result<BTreeMap<TripId, (Currency, i64)>, Refusal> {
         let mut revisions = BTreeMap::new();
         let mut before = None;
         for _ in 0..PAGES_PER_RESPONSE_MAX {
@@ -91,13 +98,16 @@ impl Reports {
             let page =
                 self.store.adjustments_of(request, Reach::Between(first, WallMs(u64::MAX))).await?;
             for past in &page {
-                use AdjustmentKind::{Raise, Reduction, Reversal, Tip, Withhold};
+                use AdjustmentKind::{Debit, LateRide, Raise, Reduction, Reversal, Tip, Withhold};
                 let Some(trip) = past.trip else { continue };
-                let change: &mut i64 = revisions.entry(trip).or_default();
-                if matches!(past.adjustment.kind, Reduction | Withhold | Tip | Raise) {
+                let Adjustment { kind, currency, .. } = past.adjustment;
+                let (_, change) = revisions.entry(trip).or_insert((currency, 0_i64));
+                let is_returned_fee = kind == Debit && past.signature.is_none();
+                if matches!(kind, Reduction | Withhold | Tip | Raise | LateRide) || is_returned_fee
+                {
                     let (posting, _) = accounts::adjustment_posting(&past.adjustment);
                     *change = change.saturating_add(earnings::owed_by(posting));
-                } else if past.adjustment.kind == Reversal {
+                } else if kind == Reversal {
                     *change = i64::MIN; // Another region counts all of it.
                 }
             }
@@ -127,7 +137,10 @@ impl Reports {
         for key in trips {
             let Some(trip) = records.get::<Trip>(key)? else { continue };
             let ended_at = trip.transitions.last().map(|last| last.at);
-            if let Some((earned, at)) = domain::rides::trip::earned_amounts(&trip).zip(ended_at)
+            let late = || {
+                Some(Earned { total_minor: 0, ..earned_amounts(&late_ride::as_driven(&trip)?)? })
+            };
+            if let Some((earned, at)) = earned_amounts(&trip).or_else(late).zip(ended_at)
                 && days.first().is_some_and(|first| *first <= at)
             {
                 billed.push((trip.id, earned, at));

@@ -250,9 +250,12 @@ async fn a_ride_that_was_driven_offline_while_its_trip_was_cancelled_goes_to_the
     advance(200_000).await;
     world.rider_step(&trip, TripStep::AnotherCar).await.unwrap();
     advance(40 * 60_000).await;
-    assert_eq!(world.request(late_start(&trip, 2_400)).await, Err(Code::TripCancelled));
+    world.request(late_start(&trip, 2_400)).await.unwrap();
     let booking: Booking = world.record(Key::Booking(trip.booking));
     assert_eq!(booking.unbilled_ride.map(|ride| ride.trip), Some(trip.id));
+    let ended = world.end_trip(&trip).await.unwrap();
+    assert_eq!(ended.state, TripState::Cancelled);
+    assert!(ended.late_ride.unwrap().bill.is_some());
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! Watches the cars that are on their way to a pickup. [`PickupWatch`] decides what a trip stores.
+//! Watches the cars of trips that have not started. [`PickupWatch`] decides what a trip stores.
 //!
 //! Most of these trips have no actor. So the leader keeps a list of them, and locates all their
 //! cars with one batch of requests. A new leader begins again, and so can miss a car that stood at
@@ -6,11 +6,12 @@
 
 use super::Trips;
 use crate::dispatch::is_abandoned;
-use domain::rides::trip::pickup::PickupWatch;
+use domain::rides::trip::pickup::{PickupWatch, is_before_start};
 use futures_util::StreamExt;
 use futures_util::stream;
 use parking_lot::Mutex;
 use proto::TripId;
+use proto::machine::Level;
 use proto::record::command::Command;
 use proto::record::{Key, Trip, TripState};
 use std::collections::BTreeMap;
@@ -24,18 +25,22 @@ const LOOKUP_INTERVAL_MS: u64 = 5_000;
 /// How many observations are proposed at once.
 const CONCURRENCY: usize = 16;
 
-/// The trips whose drivers have not arrived, in the partitions that this node leads.
+/// The trips that have not started, in the partitions that this node leads.
 #[derive(Default)]
 pub(super) struct Pickups(Mutex<BTreeMap<TripId, PickupWatch>>);
 
 impl Pickups {
     pub(super) fn update(&self, trip: &Trip) {
         let mut watches = self.0.lock();
-        if trip.state == TripState::Assigned {
+        if is_before_start(trip) {
             watches.entry(trip.id).or_default();
         } else {
             watches.remove(&trip.id);
         }
+    }
+
+    pub(super) fn get(&self, trip: TripId) -> Option<PickupWatch> {
+        self.0.lock().get(&trip).copied()
     }
 
     pub(super) fn remove_where(&self, matches: impl Fn(&TripId) -> bool) {
@@ -57,10 +62,10 @@ impl Trips {
         let ids: Vec<TripId> = self.pickups.0.lock().keys().copied().collect();
         let trips = ids.into_iter().filter_map(|id| self.store.read_live::<Trip>(Key::Trip(id)));
         let is_watched = |trip: &Trip| {
-            let notes = trip.notes();
-            let is_complete = notes.stood_at.is_some() && notes.is_rider_warned;
+            let can_note = trip.state == TripState::Assigned
+                || is_before_start(trip) && (self.env.level)() >= Level::FOURTH;
             let age_ms = clock.wall().since(trip.id.created_at());
-            !is_complete && age_ms >= LOOKUP_INTERVAL_MS && !is_abandoned(&self.env, trip)
+            can_note && age_ms >= LOOKUP_INTERVAL_MS && !is_abandoned(&self.env, trip)
         };
         let trips: Vec<Trip> = trips.filter(is_watched).collect();
         let drivers: Vec<_> = trips.iter().map(|trip| trip.driver).collect();

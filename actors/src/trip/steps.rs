@@ -3,15 +3,19 @@
 
 use super::{Message, Trips};
 use crate::env::Env;
+use crate::eta::{Eta, StraightLine};
 use crate::peers::Peers;
 use crate::penalties::penalise_rider;
 use domain::policy::StartRule;
-use domain::rides::trip::{Stamp, StepInitiator, backdating, is_no_show};
+use domain::pricing::unseen;
+use domain::rides::trip::{Stamp, StepInitiator, backdating, gaps_at_end, is_no_show};
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::command::{
     CarLocation, CodeRule, Command, Idempotency, StepReport, TripRules, TripStep,
 };
 use proto::record::rides::itinerary::SharingMode;
+use proto::record::rides::trip::Ending;
 use proto::record::{Booking, Initiator, Key, Trip, TripState};
 use proto::rpc::{AssignBooking, LastPosition};
 use proto::{BookingId, TripId};
@@ -66,11 +70,7 @@ impl Trips {
         if !begins && !cancels && !has_place {
             return Ok(unknown);
         }
-        // A new leader may not have applied the trip yet.
-        let trip: Trip = match self.store.read_local(Key::Trip(id)) {
-            Some(trip) => trip,
-            None => self.store.trip(id).await?,
-        };
+        let trip = self.local_trip(id).await?;
         if cancels {
             return Ok(self.dispatcher.locate_for_cancellation(&trip).await);
         }
@@ -83,7 +83,38 @@ impl Trips {
         let seen = if needs_car { last_position(&self.peers, &trip).await } else { None };
         let at = seen.map(|seen| self.dispatcher.waiting_cars.position(&trip, seen));
         let seen_at = seen.map(|seen| seen.pinged_at);
-        Ok(CarLocation { at, is_clear, seen_at, ..unknown })
+        let watch = self.pickups.get(id).filter(|_| (self.env.level)() >= Level::FOURTH);
+        let watch = watch.filter(|_| matches!(step, TripStep::Start { .. })).unwrap_or_default();
+        let at = if needs_car { at } else { watch.position };
+        Ok(CarLocation { at, is_clear, seen_at, stay: watch.stay, ..unknown })
+    }
+
+    /// Adds the roads across the gaps of a trip's trail to its End. A plain ride has no gap.
+    async fn add_bridges(
+        &self,
+        id: TripId,
+        ending: &mut Ending,
+        report: Option<StepReport>,
+    ) -> Result<(), Refusal> {
+        let Env { clock, eta, policy, region, .. } = &*self.env;
+        let trip = self.local_trip(id).await?;
+        let stamp = Stamp { at: clock.wall(), region: *region };
+        let policy = policy.load();
+        for gap in gaps_at_end(&trip, ending, report, stamp) {
+            let [from, to] = gap.ends;
+            let road = eta.plain.drive_of_car(&policy, from, to);
+            let bridge = unseen::bridge(gap, road, StraightLine.drive(&policy, from, to));
+            ending.bridges.get_or_insert_default().push(bridge);
+        }
+        Ok(())
+    }
+
+    /// Reads a trip without a barrier, unless this is a new leader that has yet to apply it.
+    async fn local_trip(&self, id: TripId) -> Result<Trip, Refusal> {
+        match self.store.read_local(Key::Trip(id)) {
+            Some(trip) => Ok(trip),
+            None => self.store.trip(id).await,
+        }
     }
 
     /// Returns what it would cost the rider to cancel a trip now, in minor units.
@@ -100,13 +131,18 @@ impl Trips {
     pub(crate) async fn step(
         &self,
         trip: TripId,
-        step: TripStep,
+        mut step: TripStep,
         initiator: StepInitiator,
         staff: Option<String>,
         idempotency: Option<Idempotency>,
     ) -> Result<Trip, Refusal> {
         let by = initiator.by;
         let cancels = matches!(step, TripStep::Cancel { .. });
+        if let TripStep::End(ending) | TripStep::HandOver(ending, _) = &mut step
+            && (self.env.level)() >= Level::FOURTH
+        {
+            Box::pin(self.add_bridges(trip, ending, initiator.car.report)).await?;
+        }
         let car = Box::pin(self.locate_for_step(trip, &step, initiator.car.report)).await?;
         let command =
             step_command(&self.env, trip, step, StepInitiator { car, ..initiator }, staff);

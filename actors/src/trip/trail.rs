@@ -8,6 +8,7 @@ use crate::infra::Infra;
 use crate::store;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, ReplySender};
+use domain::rides::trip::late_ride;
 use ledger::{Partitions, Reach};
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
@@ -148,8 +149,10 @@ impl Trips {
     /// leader does not know a new trip.
     pub(crate) async fn add_trail(&self, request: AddTrail) -> Result<Trip, Refusal> {
         let AddTrail { trip, driver, piece } = request;
-        let may_count =
-            |trip: &Trip| trip.driver == driver && !trip.state.is_over() && !piece.is_empty();
+        let may_count = |trip: &Trip| {
+            let is_open = !trip.state.is_over() || late_ride::is_under_way(trip);
+            trip.driver == driver && is_open && !piece.is_empty()
+        };
         if !self.store.applied_as_leader(Key::Trip(trip)).is_some_and(|trip| may_count(&trip)) {
             let confirmed = self.store.trip(trip).await?;
             if confirmed.driver != driver {

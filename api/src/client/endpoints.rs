@@ -67,7 +67,7 @@ impl Client {
         reason: &str,
     ) -> Call<'_, Booking> {
         let path = url_path!("/v1/bookings/{}/cancel", booking);
-        let body = BookingCancellation { reason: Some(reason.into()) };
+        let body = BookingCancellation { reason: Some(reason.into()), max_fee_minor: None };
         let party = rider.into().map(Party::Rider);
         self.call(Request { party, ..Request::change(path, &body) }.of(booking.slot()))
     }

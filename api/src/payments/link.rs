@@ -70,3 +70,16 @@ pub struct CardBrand {
     /// Such as `visa`.
     pub brand: String,
 }
+
+/// The request to pay the bill of a payment link.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LinkedPaymentAttempt {
+    /// Where the bank's page sends the browser, whatever the result: an `http` or `https` URL of at
+    /// most 1,000 bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub return_url: Option<String>,
+    /// The `setup` of `POST /v1/payment-link/checkout`. Its card pays in place of the saved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<String>,
+}

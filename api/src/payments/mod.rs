@@ -77,7 +77,8 @@ pub struct Payment {
     #[serde(default)]
     pub review_reason: Option<ReviewReason>,
     /// When a `WAITING` bill will be charged unless its payer objects, in milliseconds since 1970.
-    /// It is `null` if the bill waits for the office, and in every other status.
+    /// It is `null` until the payer has got a notice or read the bill, if the bill waits for the
+    /// office, and in every other status.
     #[serde(default)]
     pub charge_at_ms: Option<u64>,
     /// True if the payer has objected to a waiting or failed bill, and the office has yet to
@@ -287,7 +288,7 @@ pub struct NewCardCheckout {
 /// A page of the provider on which a rider saves a card.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CardCheckout {
-    /// Send this to `PUT /v1/riders/{id}/card` when the browser is back.
+    /// When the browser is back, send this to `PUT /v1/riders/{id}/card`, or to `pay` of a link.
     pub setup: String,
     /// Send the browser here.
     pub url: String,
@@ -428,6 +429,8 @@ api_enum! {
         Allowance,
         /// The price is under half of the measured one.
         LowPrice,
+        /// The trip was cancelled, and its driver reports that they have driven it all the same.
+        LateRide,
         /// A reason that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -481,6 +484,8 @@ api_enum! {
         Tip,
         /// A raise was collected: the balance rises. Only the cluster posts this.
         Raise,
+        /// The fare of a late ride was collected: the balance rises. Only the cluster posts this.
+        LateRide,
         /// The driver has got the cash for an unpaid bill: the balance falls. Only the cluster
         /// posts this.
         CashKept,

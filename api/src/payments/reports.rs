@@ -53,6 +53,8 @@ api_enum! {
         Tip,
         /// A raise of the bill was collected.
         Raise,
+        /// The fare of a ride was collected whose trip had been cancelled.
+        LateRide,
         /// An unpaid bill was paid in cash. Its ride has the amounts, so this row has only
         /// `cash_minor`.
         CashPayment,
@@ -294,6 +296,8 @@ api_enum! {
         Tip,
         /// A raise of a ride's bill was collected.
         Raise,
+        /// The fare of a ride was collected whose trip had been cancelled.
+        LateRide,
         /// The driver has got the cash for a bill that was unpaid.
         CashKept,
         /// Another region has billed a cash ride too, so its tax and commission are owed there.

@@ -235,6 +235,10 @@ pub struct BookingCancellation {
     /// The reason, in your words. One that spells a reason of the cluster, such as `NO_SHOW`, is
     /// shown in lower case.
     pub reason: Option<Line>,
+    /// The fee that the rider was shown, in minor units. If cancelling costs more by now, the
+    /// response is `PRICE_NOT_ACCEPTED`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_fee_minor: Option<u64>,
 }
 
 api_enum! {
@@ -541,8 +545,7 @@ pub struct PriceAuthor {
     pub at_ms: u64,
 }
 
-/// A ride that its driver started without a network, while its trip was being cancelled. It has no
-/// bill.
+/// A late ride without a payment: its `end` has not arrived, or others collect its fare.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UnbilledRide {
     /// The cancelled trip.

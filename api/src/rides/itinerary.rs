@@ -66,6 +66,10 @@ pub struct NewRoute {
     pub destination: NewPlace,
     /// The `stops_version` of the trip that the rider saw.
     pub stops_version: u8,
+    /// The highest new quote that the rider accepts, in minor units. A higher one changes nothing,
+    /// and is the `price_minor` of `PRICE_NOT_ACCEPTED`. So send 0 to learn the price first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_fare_minor: Option<u64>,
 }
 
 /// The pause of a trip.

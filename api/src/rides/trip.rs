@@ -129,6 +129,25 @@ pub struct TripCash {
     pub tip_minor: Option<u32>,
 }
 
+/// A ride whose steps arrived after its trip was cancelled. Each field replaces the trip's own.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct LateRide {
+    /// `IN_PROGRESS` or `PAUSED` until the driver sends `end`, and then `COMPLETED`.
+    pub status: TripStatus,
+    /// The distance and time that were billed.
+    pub trip_summary: Option<TripSummary>,
+    /// The price of the ride.
+    pub fare: Option<Fare>,
+    /// How it is paid, which is as it was booked. `null` if the cluster has no part in that.
+    pub payment_method: Option<String>,
+    /// `PENDING` while the driver must report the cash. Otherwise the bill is `WAITING` until its
+    /// payer or the office confirms it. Only `GET /v1/trips/{id}` has the status after that.
+    pub payment_status: Option<PaymentStatus>,
+    /// The payment of the ride. A fee for the cancellation has another one.
+    #[serde(default, with = "text::maybe")]
+    pub payment_id: Option<PaymentId>,
+}
+
 /// The cancellation of a trip.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -353,6 +372,9 @@ pub struct Trip {
     /// `POST /v1/drivers/{id}/backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Box<BackupOrders>>,
+    /// The ride that its driver has driven although the trip is cancelled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_ride: Option<Box<LateRide>>,
     /// All steps of the trip, oldest first.
     pub transitions: Vec<Transition>,
     /// When the driver got the trip. This and the next four fields summarise `transitions`.
@@ -532,7 +554,8 @@ api_enum! {
     /// The source of a trip's distance.
     #[serde(rename_all = "snake_case")]
     pub enum DistanceSource {
-        /// It was measured, from the uploaded trail or from the driver's live positions.
+        /// It was measured, from the uploaded trail or from the driver's live positions. Gaps in those
+        /// count by road.
         Trail,
         /// Some or all of it was assumed from the quote, because the phone was silent.
         Quote,

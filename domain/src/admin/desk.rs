@@ -2,6 +2,7 @@
 //! selects its own most urgent ones, and the node of the desk merges them in the same order.
 
 use super::listing::{PAGE_BYTES, READ_MAX, booking_since, within};
+use crate::payments::payment::awaits_cash;
 use crate::people::search;
 use crate::rides::history::ARCHIVE_AFTER_MS;
 use proto::codec::{self, CodecError};
@@ -28,6 +29,8 @@ pub enum Urgency {
     Fetching(WallMs),
     /// Its passenger has been aboard since this time.
     Riding(WallMs),
+    /// It ended at this time, and its driver gets no offers until the cash is reported.
+    CashDue(WallMs),
     /// It is for later, with a pickup at this time.
     Scheduled(WallMs),
     /// It ended at this time.
@@ -51,6 +54,7 @@ pub(crate) fn urgency(booking: &Booking, trip: Option<&Trip>) -> Urgency {
         BookingState::Assigned { .. } if trip.is_some_and(is_aboard) => Urgency::Riding(at),
         BookingState::Assigned { .. } => Urgency::Fetching(booking_since(booking)),
         BookingState::Scheduled => Urgency::Scheduled(booking.pickup_at().unwrap_or(at)),
+        BookingState::Completed if trip.is_some_and(awaits_cash) => Urgency::CashDue(at),
         BookingState::Cancelled { .. } | BookingState::Completed | BookingState::Paid => {
             Urgency::Ended(Reverse(at))
         }
@@ -92,10 +96,11 @@ pub fn page<'a>(
             break;
         }
         let booking: Booking = codec::decode(value)?;
-        if is_job(query, &booking, now) {
-            let trip = booking.trip.and_then(|trip| find(Key::Trip(trip)));
-            let bytes = value.len() + trip.map_or(0, <[u8]>::len);
-            let job = job(booking, decode_optional(trip)?, &find)?;
+        let trip = booking.trip.and_then(|trip| find(Key::Trip(trip)));
+        let bytes = value.len() + trip.map_or(0, <[u8]>::len);
+        let trip = decode_optional(trip)?;
+        if is_job(query, &booking, trip.as_ref(), now) {
+            let job = job(booking, trip, &find)?;
             if words.as_ref().is_none_or(|words| has_words(&job, words)) {
                 found.push((job, bytes));
             }
@@ -115,13 +120,14 @@ pub fn page<'a>(
 }
 
 /// Returns true if the desk shows a booking. One that was replaced goes on in its replacement.
-pub(crate) fn is_job(query: JobQuery, booking: &Booking, now: WallMs) -> bool {
+pub(crate) fn is_job(query: JobQuery, booking: &Booking, trip: Option<&Trip>, now: WallMs) -> bool {
     if query.city.is_some_and(|city| city != booking.requirements.city) {
         return false;
     }
     if booking.state.is_over() {
         let is_recent = now.since(booking.updated_at) < ARCHIVE_AFTER_MS;
-        return booking.replaced_by.is_none() && is_recent || booking.unbilled_ride.is_some();
+        let is_unbilled = booking.unbilled_ride.is_some() || trip.is_some_and(awaits_cash);
+        return booking.replaced_by.is_none() && is_recent || is_unbilled;
     }
     let is_near = |pickup_at: WallMs| pickup_at <= now.plus_ms(LOOKAHEAD_MS);
     booking.state != BookingState::Scheduled || booking.pickup_at().is_none_or(is_near)

@@ -71,9 +71,19 @@ impl Machine {
                 region,
                 staff,
                 is_silent,
+                max_fee_minor,
             } => {
                 let car = CarLocation { at: car, is_silent, ..CarLocation::default() };
-                let command = CancelBooking { booking, by, reason, attempts, car, region, staff };
+                let command = CancelBooking {
+                    booking,
+                    by,
+                    reason,
+                    attempts,
+                    car,
+                    region,
+                    staff,
+                    max_fee_minor,
+                };
                 self.cancel_booking(at, command, effects)
             }
             Command::ChangeBooking { booking, rider, changes } => {
@@ -158,7 +168,7 @@ impl Machine {
                 self.release(at, driver, offer, ended, with_strike, effects)
             }
             Command::TrailBatch { pieces } => self.trail_batch(at, pieces, effects),
-            Command::Sighted { seen } => self.add_live_position(at, seen),
+            Command::Sighted { seen } => self.add_live_position(at, seen, effects.rules),
             Command::BanRider { rider, ban } => self.update_rider(rider, |rider| {
                 rider.ban = ban;
                 Ok(())
@@ -247,9 +257,10 @@ impl Machine {
             Command::RecordCharge { payment, result } => {
                 self.record_charge(at, payment, result, effects)
             }
-            Command::PayAgain { payment, cancelled } => {
-                self.pay_again(at, payment, cancelled.as_deref(), effects)
+            Command::PayAgain { payment, cancelled, card } => {
+                self.pay_again(at, payment, cancelled.as_deref(), card.as_deref(), effects)
             }
+            Command::BeginNotice { payment } => self.begin_notice(at, payment),
             Command::WriteOff { payment, intent } => {
                 self.write_off(at, payment, intent.as_deref(), effects)
             }

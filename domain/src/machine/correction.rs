@@ -42,6 +42,12 @@ fn correct_trip(trip: &mut Trip, correction: Correction) {
         }
     }
     for meter in [&mut trip.meter, &mut trip.live] {
+        if let Some(unseen) = &mut meter.unseen {
+            unseen.excursion = None;
+            for at in unseen.gaps.iter_mut().flat_map(|it| [&mut it.since, &mut it.until]) {
+                correction.apply(at);
+            }
+        }
         let Meter { anchor, pending, previous, stop, waiting, heard_at, blackout, .. } = meter;
         let points = [anchor, pending, previous, stop].into_iter().flatten().chain(&mut *waiting);
         let silence = blackout.iter_mut().flat_map(|it| [&mut it.since, &mut it.until]);

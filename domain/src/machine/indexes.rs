@@ -151,9 +151,10 @@ impl Machine {
             ids.extend(self.later_in(city, until).filter(is_own).take(count));
         }
         let bookings = ids.into_iter().map(|raw| &self.bookings[&BookingId::from_raw(raw)]);
-        let jobs = bookings.filter(|booking| desk::is_job(query, booking, now));
-        let mut jobs = Vec::from_iter(jobs.map(|booking| {
-            (desk::urgency(booking, booking.trip.and_then(|id| self.trips.get(&id))), booking.id)
+        let mut jobs = Vec::from_iter(bookings.filter_map(|booking| {
+            let trip = booking.trip.and_then(|id| self.trips.get(&id));
+            desk::is_job(query, booking, trip, now)
+                .then(|| (desk::urgency(booking, trip), booking.id))
         }));
         jobs.sort_unstable();
         jobs.into_iter().take(count).map(|(_, id)| Key::Booking(id)).collect()

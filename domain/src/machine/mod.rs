@@ -20,6 +20,7 @@ mod events;
 pub mod idempotency;
 mod indexes;
 mod invariants;
+mod late_rides;
 mod logins;
 mod notifications;
 mod passengers;
@@ -55,11 +56,10 @@ use crate::people::{rating, strikes};
 use crate::pricing::fare;
 use crate::replay::{Rules, refusals};
 use crate::rides::booking::{self, reassign, schedule};
-use crate::rides::trip::{self, Stamp, pickup};
+use crate::rides::trip::{self, pickup};
 use crate::rides::{driver, history, rider};
 use crate::seeded_bugs::{SeededBug, SeededBugs};
 use proto::cipher::Secret;
-use proto::record::Reason;
 use proto::record::command::{Command, Entity, Outcome, Proposal};
 use proto::record::events::event::{Event, EventKind};
 use proto::record::events::sink::Cursors;
@@ -325,9 +325,8 @@ impl Machine {
     fn sweep_expired(&mut self, effects: &mut Effects) {
         let LogTime { at, trusted, .. } = effects.time;
         let abandoned = self.trips.values().filter(|trip| trip::is_abandoned(trip, trusted));
-        for id in abandoned.map(|trip| trip.booking).collect::<Vec<_>>() {
-            let stamp = Stamp { at, region: id.region() };
-            let _has_ended = self.end_booking(stamp, id, Reason::Abandoned, effects);
+        for id in abandoned.map(|trip| trip.id).collect::<Vec<_>>() {
+            self.abandon_trip(at, id, effects);
         }
         let expired = self.tombstones.iter().filter(|(_, it)| has_expired(**it, trusted));
         for party in expired.map(|(party, _)| *party).collect::<Vec<_>>() {
@@ -405,6 +404,9 @@ impl Machine {
         let booking = booking.clone();
         effects.emit(Key::Booking(id), events);
         self.release_rider(&booking, effects.rules);
+        if effects.rules.bills_late_rides {
+            self.expect_late_ride(&booking);
+        }
         if !was_final {
             self.append_ride_row(at, id, effects);
         }

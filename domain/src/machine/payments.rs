@@ -16,7 +16,7 @@ use proto::record::command::{Entity, Outcome};
 use proto::record::daybook::{Amounts, RowKind};
 use proto::record::events::event::EventKind;
 use proto::record::payments::{
-    Account, Card, CashReceiver, Charge, Collection, Earning, EarningKind, PaymentState,
+    Account, Card, CashReceiver, Charge, Collection, Earning, EarningKind, PaymentState, Wait,
 };
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::{Currency, Fare};
@@ -112,6 +112,10 @@ impl Machine {
         if effects.rules.breaks_down_payments {
             payment.breakdown = Some(billed.breakdown());
         }
+        if action == Action::ChargeAfterNotice && effects.rules.waits_until_told {
+            let notice_ms = trip.quote.tariff.notice_ms;
+            payment.state = PaymentState::Waiting(Wait::Untold { notice_ms });
+        }
         if effects.rules.shares_bills_across_regions {
             self.share_bill(trip, &payment);
             self.await_region(&mut payment);
@@ -165,12 +169,22 @@ impl Machine {
         Ok(Entity::Payment(Box::new(payment)))
     }
 
-    /// Pays a waiting bill, or begins the next attempt to charge the card.
+    /// Begins the notice period of a bill. That makes no event, because its payer has just been told.
+    pub(super) fn begin_notice(&mut self, at: WallMs, id: PaymentId) -> Outcome {
+        let payment = self.payments.edit(&id).ok_or(Code::PaymentNotFound)?;
+        payment::begin_notice(payment, at);
+        let payment = payment.clone();
+        self.update_shared_bill(&payment);
+        Ok(Entity::Payment(Box::new(payment)))
+    }
+
+    /// Pays a waiting bill, or begins the next attempt to charge `card`, or else the saved one.
     pub(super) fn pay_again(
         &mut self,
         at: WallMs,
         id: PaymentId,
         cancelled: Option<&str>,
+        card: Option<&Card>,
         effects: &mut Effects,
     ) -> Outcome {
         let payment = self.payments.get(&id).ok_or(Code::PaymentNotFound)?;
@@ -179,7 +193,9 @@ impl Machine {
             let payer = self.riders.get(&payment.payer).ok_or(Code::RiderNotFound)?;
             wallet::covers(&payer.wallet, payment.currency, payment.total_minor)?;
         }
-        self.update_payment(id, effects, |it, card| payment::pay_again(it, card, cancelled, at))
+        self.update_payment(id, effects, |it, saved| {
+            payment::pay_again(it, card.or(saved), cancelled, at)
+        })
     }
 
     /// Stores the result of an attempt to charge the card. If the card has paid another amount,
@@ -260,7 +276,7 @@ impl Machine {
         change(&mut payment, rider.as_ref().and_then(|rider| rider.card.as_ref()))?;
         self.await_region(&mut payment);
         let is_reduced = payment.total_minor < before.total_minor;
-        if is_reduced {
+        if is_reduced && id.is_bill() {
             self.post_reduction(&before, &payment, effects);
         }
         if is_reduced || payment.state != before.state {
@@ -316,6 +332,8 @@ impl Machine {
         }
         if state == PaymentState::Paid && id.is_bill() {
             self.mark_paid(id.trip());
+        } else if state == PaymentState::Paid && id.is_late_ride() {
+            self.confirm_late_ride(at, payment, effects);
         }
         self.update_shared_bill(payment);
         self.payments.remove(&id);
@@ -336,12 +354,16 @@ impl Machine {
         if is_cash && effects.rules.lists_all_money {
             row.late_cash = Some((receiver, accounts::signed(total_minor)));
         }
-        // Nobody owed a tip or a raise, so it enters the books only now.
+        // Nobody owed a tip, a raise or a late ride, so it enters the books only now.
         if !id.is_bill() {
             let (before, after) = (Price::default(), Price::of_payment(payment));
             let change = bill::change(before, after, Account::Receivable, Account::Transfers);
             row.amounts = self.change_price(payment, change);
-            row.kind = if id.is_tip() { RowKind::Tip } else { RowKind::Raise };
+            row.kind = match id {
+                _ if id.is_tip() => RowKind::Tip,
+                _ if id.is_late_ride() => RowKind::LateRide,
+                _ => RowKind::Raise,
+            };
             row.amounts.tip_minor = if id.is_tip() { row.amounts.total_minor } else { 0 };
         }
         if !id.is_bill() || row.late_cash.is_some() {
@@ -380,7 +402,7 @@ impl Machine {
         }
     }
 
-    /// Posts what is written off. Nobody owed a tip, a raise, or a bill that was reduced to 0.
+    /// Posts what is written off. Only the bill of a trip was owed, unless it was reduced to 0.
     fn post_loss(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {
         if payment.total_minor > 0 && payment.id.is_bill() {
             let (before, after) = (Price::of_payment(payment), Price::default());

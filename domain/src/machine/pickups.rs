@@ -31,7 +31,7 @@ impl Machine {
     ) -> Outcome {
         let trip = self.trips.edit(&id).ok_or(Code::TripNotFound)?;
         let mut events = Vec::new();
-        pickup::note(trip, observation, at, &mut events);
+        pickup::note(trip, observation, at, effects.rules, &mut events);
         effects.emit(Key::Trip(id), events);
         let trip = trip.clone();
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();

@@ -4,11 +4,11 @@
 use super::{Effects, Machine};
 use crate::people::profile;
 use crate::pricing::collect::Action;
-use crate::pricing::fare;
+use crate::pricing::{fare, unseen};
 use crate::replay::Rules;
 use crate::rides::booking::promise;
 use crate::rides::booking::{self, desk, schedule, transfer};
-use crate::rides::trip::{self, Stamp, pickup, waiting};
+use crate::rides::trip::{self, Stamp, waiting};
 use crate::rides::{history, rider, street};
 use crate::seeded_bugs::SeededBug;
 use proto::record::Reason;
@@ -22,7 +22,9 @@ use proto::record::rides::booking::BookingDraft;
 use proto::record::rides::trail::{LivePosition, TrailPiece};
 use proto::record::rides::trip::{DriverCard, RiderCard};
 use proto::record::sos::safety::Sign;
-use proto::record::{Attempt, Booking, BookingState, Initiator, Key, Profile, Rider, TripState};
+use proto::record::{
+    Attempt, Booking, BookingState, Initiator, Key, Profile, Rider, Trip, TripState,
+};
 use proto::{BookingId, Code, DriverId, OfferId, RegionId, RiderId, TripId, WallMs, codec};
 use std::cmp::Reverse;
 
@@ -35,6 +37,7 @@ pub(super) struct CancelBooking {
     pub(super) car: CarLocation,
     pub(super) region: RegionId,
     pub(super) staff: Option<String>,
+    pub(super) max_fee_minor: Option<u64>,
 }
 
 /// The fields of [`proto::record::command::Command::Assign`].
@@ -158,13 +161,20 @@ impl Machine {
         command: CancelBooking,
         effects: &mut Effects,
     ) -> Outcome {
-        let CancelBooking { booking: id, by, reason, attempts, car, region, staff } = command;
+        let CancelBooking { booking: id, by, reason, attempts, car, region, staff, max_fee_minor } =
+            command;
         let booking = self.bookings.get(&id).ok_or(Code::BookingNotFound)?;
         let BookingState::Assigned { trip, .. } = booking.state else {
             return self.update_booking(at, id, effects, |booking, events| {
                 booking::cancel(booking, by, reason, &attempts, events)
             });
         };
+        if let Some(max_minor) = max_fee_minor.filter(|_| by == Initiator::Rider) {
+            let stamp = Stamp { at, region };
+            if trip::cancellation_fee(self.trips[&trip].clone(), booking, car, stamp)? > max_minor {
+                return Err(Code::PriceNotAccepted);
+            }
+        }
         let rider = (by == Initiator::Rider).then_some(booking.rider);
         let step = TripStep::Cancel { reason };
         let driver = None;
@@ -324,6 +334,7 @@ impl Machine {
                     self.note_reassigned(at, former, effects.rules);
                 }
                 self.note_assignment(&mut trip, at, effects.rules);
+                track_unseen(&mut trip, effects.rules);
                 self.trips.insert(trip_id, trip.clone());
                 effects.emit(Key::Trip(trip_id), events);
                 Ok(Entity::Trip(Box::new(trip)))
@@ -350,16 +361,16 @@ impl Machine {
         let report = car.report.filter(|_| !self.seeded_bugs.has(SeededBug::StepAgeIgnored));
         let initiator =
             trip::StepInitiator { by, driver, rider, car: CarLocation { is_clear, report, ..car } };
-        if effects.rules.notes_unbilled_rides
-            && by == Initiator::Driver
-            && driver == Some(trip.driver)
-            && pickup::is_late_report(trip, &step, report)
+        let stamp = Stamp { at, region };
+        if trip.state == TripState::Cancelled
+            && (by, driver) == (Initiator::Driver, Some(trip.driver))
+            && let Some(outcome) = self.take_late_step(id, &step, initiator, stamp, effects)
         {
-            self.note_unbilled_ride(at, id);
-            return Err(Code::TripCancelled);
+            return outcome;
         }
+        let trip = self.trips.edit(&id).ok_or(Code::TripNotFound)?;
         let proven_ms = waiting::at_guessed_pin_ms(trip, initiator, at);
-        trip::step(trip, &step, initiator, Stamp { at, region }, &mut events)?;
+        trip::step(trip, &step, initiator, stamp, &mut events)?;
         if let Some(proven_ms) = proven_ms.filter(|_| effects.rules.caps_unproven_wait) {
             waiting::limit_to_proven(trip, proven_ms);
         }
@@ -560,6 +571,7 @@ impl Machine {
         for (id, driver, piece) in pieces {
             let Some(trip) = self.trips.edit_quietly(&id) else { continue };
             let rider = trip.rider;
+            track_unseen(trip, effects.rules);
             let new = trip::add_trail(trip, driver, &piece, at);
             if !new.is_empty() {
                 let since = self.trail_since(id).unwrap_or(at);
@@ -600,13 +612,23 @@ impl Machine {
         &mut self,
         at: WallMs,
         seen: Vec<(TripId, LivePosition)>,
+        rules: Rules,
     ) -> Outcome {
         for (id, position) in seen {
             if let Some(trip) = self.trips.edit_quietly(&id) {
+                track_unseen(trip, rules);
                 trip::add_live_position(trip, position, at);
             }
         }
         Ok(Entity::Nothing)
+    }
+}
+
+/// Prepares the meters of a new trip. One from an earlier release or from a phone gets that with its
+/// next position.
+fn track_unseen(trip: &mut Trip, rules: Rules) {
+    if rules.fills_in_by_road && !trip.state.is_over() {
+        unseen::track(trip);
     }
 }
 

@@ -37,7 +37,7 @@ use proto::record::Reason;
 use proto::record::events::event::{Event, EventKind};
 use proto::record::payments::{Collection, Method, PaymentState, Wait};
 use proto::record::people::party::Party;
-use proto::record::pricing::fare::{Bill, Currency, Fare, money, signed_money};
+use proto::record::pricing::fare::{Bill, Currency, Fare, ReviewReason, money, signed_money};
 use proto::record::rides::delivery::ProofRule;
 use proto::record::rides::driver::OfferEnd;
 use proto::record::rides::trip::Transition;
@@ -229,6 +229,8 @@ messages! {
     JobChanged = "job_changed", [];
     /// A search was lost in the outage of a region. The node adds the local time of the booking.
     Lost = "lost", ["time"];
+    /// A search has ended, because the driver of an earlier car reports that they have the rider.
+    InEarlierCar = "in_earlier_car", [];
     /// The driver is silent past the promised time, or very late. The node adds the office's
     /// number.
     DriverOverdue = "driver_overdue", ["driver", "office"];
@@ -443,9 +445,9 @@ fn source(event: &Event) -> Option<Source> {
             match state {
                 PaymentState::Paid
                 | PaymentState::Failed(_)
-                | PaymentState::Waiting(Wait::Notice { .. } | Wait::Office | Wait::Payer) => {
-                    Some(Source::Payment(payment))
-                }
+                | PaymentState::Waiting(
+                    Wait::Notice { .. } | Wait::Untold { .. } | Wait::Office | Wait::Payer,
+                ) => Some(Source::Payment(payment)),
                 PaymentState::Processing
                 | PaymentState::AwaitsRegion
                 | PaymentState::WrittenOff
@@ -493,6 +495,15 @@ pub fn notifications(event: &Event, records: &Records, country: Country) -> Vec<
         {
             end_of_search(booking, Message::Lost)
         }
+        (_, EventKind::BookingCancelled { .. }, Records::Booking(booking))
+            if booking.trip.is_none()
+                && matches!(
+                    booking.state,
+                    BookingState::Cancelled { reason: Some(Reason::InEarlierCar), .. }
+                ) =>
+        {
+            end_of_search(booking, Message::InEarlierCar)
+        }
         (_, EventKind::BookingOpened, Records::Booking(booking)) if booking.schedule.is_some() => {
             vec![about_search(booking, Message::Opened)]
         }
@@ -533,7 +544,7 @@ pub fn notifications(event: &Event, records: &Records, country: Country) -> Vec<
         }
         // A mail can be hours late. If the payment has moved on by then, nobody is asked to pay.
         (_, EventKind::PaymentChanged { state, .. }, Records::Payment(both))
-            if both.1.state == *state =>
+            if is_still(both.1.state, *state) =>
         {
             on_payment_change(&both.0, &both.1, country)
         }
@@ -545,6 +556,14 @@ pub fn notifications(event: &Event, records: &Records, country: Country) -> Vec<
         }
         _ => Vec::new(),
     }
+}
+
+/// Returns true if a payment's state is that of an event. A notice period begins with the first
+/// message about it, and must not hold back the others.
+fn is_still(now: PaymentState, then: PaymentState) -> bool {
+    use PaymentState::Waiting;
+    now == then
+        || matches!((then, now), (Waiting(Wait::Untold { .. }), Waiting(Wait::Notice { .. })))
 }
 
 /// What a message shows for a value that a ride without a destination does not have.
@@ -841,7 +860,17 @@ fn on_payment_change(trip: &Trip, payment: &Payment, country: Country) -> Vec<Dr
     let push = |message| about_bill(trip, payment, message);
     let is_reduced = payment.total_minor < payment.billed_minor;
     match payment.state {
-        PaymentState::Waiting(Wait::Notice { .. }) => by_all_media(push(Message::BillWaiting)),
+        PaymentState::Waiting(Wait::Notice { .. } | Wait::Untold { .. }) => {
+            by_all_media(push(Message::BillWaiting))
+        }
+        // The rider of such a late ride may have paid already: in the car, or before a restore.
+        PaymentState::Waiting(Wait::Office)
+            if payment.id.is_late_ride()
+                && (matches!(trip.collection, Collection::CASH_DUE | Collection::TERMINAL)
+                    || trip.review != Some(ReviewReason::LateRide)) =>
+        {
+            Vec::new()
+        }
         PaymentState::Waiting(Wait::Office) => by_all_media(push(Message::BillReferred)),
         PaymentState::Waiting(Wait::Payer) => by_all_media(push(Message::BillRaised)),
         PaymentState::Paid if payment.id.is_raise() => {

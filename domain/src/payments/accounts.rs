@@ -10,7 +10,7 @@
 //! | the fare is collected, or staff release the earnings | held | drivers |
 //! | the card is charged | provider | receivable |
 //! | the office or the driver gets cash for a debt | payouts, or transfers | receivable |
-//! | a late tip or a raise is collected | receivable | transfers, revenue, tax |
+//! | a late tip, a raise or a late ride is collected | receivable | transfers, revenue, tax |
 //! | it reaches the driver | transfers | drivers |
 //! | the office reduces a bill | corrections, revenue, tax | receivable |
 //! | that reduces the earnings, or staff withhold them | held | corrections |
@@ -146,7 +146,10 @@ pub fn adjustment_posting(adjustment: &Adjustment) -> (Posting, i64) {
             (Posting::new(Account::Payouts, Account::Drivers, minor), change)
         }
         AdjustmentKind::Release => (Posting::new(Account::Held, Account::Drivers, minor), change),
-        AdjustmentKind::Tip | AdjustmentKind::Raise | AdjustmentKind::Reversal => {
+        AdjustmentKind::Tip
+        | AdjustmentKind::Raise
+        | AdjustmentKind::LateRide
+        | AdjustmentKind::Reversal => {
             (Posting::new(Account::Transfers, Account::Drivers, minor), change)
         }
         AdjustmentKind::CashKept => {

@@ -127,6 +127,7 @@ pub fn adjustment_row(
         | AdjustmentKind::Release
         | AdjustmentKind::Tip
         | AdjustmentKind::Raise
+        | AdjustmentKind::LateRide
         | AdjustmentKind::CashKept
         | AdjustmentKind::Reversal => return None,
     };
@@ -235,7 +236,7 @@ impl Sums {
         add(&mut self.office_cash_minor, office_cash_minor);
         self.cancelled_by_driver += u32::from(row.is_cancelled_by_driver == Some(true));
         match row.kind {
-            RowKind::Completed => self.completed += 1,
+            RowKind::Completed | RowKind::LateRide => self.completed += 1,
             RowKind::Cancelled | RowKind::NoShow => self.cancelled += 1,
             RowKind::Expired => self.expired += 1,
             RowKind::Replaced => {}

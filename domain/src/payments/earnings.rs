@@ -51,6 +51,7 @@ pub fn revise(driver: &mut Driver, earning: Earning) -> Option<(Adjustment, Post
             return Some(post(driver, Adjustment { kind, minor, currency }));
         }
         Some(EarningKind::Reduced) | None if payment.is_tip() => AdjustmentKind::Tip,
+        Some(EarningKind::Reduced) | None if payment.is_late_ride() => AdjustmentKind::LateRide,
         Some(EarningKind::Reduced) | None => AdjustmentKind::Raise,
     };
     let is_new = if kind == AdjustmentKind::Tip {
@@ -90,6 +91,7 @@ pub fn adjust(driver: &mut Driver, change: BalanceChange) -> Result<(Adjustment,
                 | AdjustmentKind::Reduction
                 | AdjustmentKind::Tip
                 | AdjustmentKind::Raise
+                | AdjustmentKind::LateRide
                 | AdjustmentKind::CashKept
                 | AdjustmentKind::Reversal => return Err(Code::BadRequest),
                 AdjustmentKind::Credit

@@ -189,6 +189,20 @@ pub fn deadline(payment: &Payment) -> Option<WallMs> {
     is_failed_tip.then(|| payment.tried_at.plus_ms(FAILED_TIP_TTL_MS))
 }
 
+/// Returns the notice period of a bill whose payer has yet to be told, in milliseconds.
+pub const fn notice_ms(payment: &Payment) -> Option<u32> {
+    let PaymentState::Waiting(Wait::Untold { notice_ms }) = payment.state else { return None };
+    Some(notice_ms)
+}
+
+/// Begins the time in which a payer can object, unless that has begun or the bill has none.
+pub fn begin_notice(payment: &mut Payment, at: WallMs) {
+    if let Some(notice_ms) = notice_ms(payment) {
+        let charge_at = at.plus_ms(notice_ms.into());
+        payment.state = PaymentState::Waiting(Wait::Notice { charge_at });
+    }
+}
+
 /// Begins to collect a bill once the payer's time to object is over. It uses the log's trusted
 /// time, which stands still while the clock may be wrong.
 pub fn charge_after_notice(payment: &mut Payment, saved_card: Option<&Card>, time: LogTime) {
@@ -247,7 +261,7 @@ fn with_reason(earlier: &str, reason: &str) -> Result<String, Code> {
 /// due, and `AMOUNT_NOT_ROUND`.
 pub fn check_settlement(payment: &Payment, minor: u64) -> Result<(), Code> {
     let is_open = matches!(payment.state, PaymentState::Waiting(_) | PaymentState::Failed(_));
-    if !is_open || !payment.id.is_bill() {
+    if !is_open || !(payment.id.is_bill() || payment.id.is_late_ride()) {
         return Err(Code::BillDecided);
     }
     if minor > payment.total_minor {
@@ -348,7 +362,8 @@ pub fn pay_again(
     cancelled: Option<&str>,
     at: WallMs,
 ) -> Result<(), Code> {
-    if payment.state == PaymentState::AwaitsRegion {
+    // Only the office can confirm the slip of a late ride that was paid at a terminal.
+    if payment.state == PaymentState::AwaitsRegion || payment.collection == Collection::TERMINAL {
         return Ok(());
     }
     if matches!(payment.state, PaymentState::Waiting(_))
@@ -414,6 +429,8 @@ pub fn update_unpaid(rider: &mut Rider, payment: &Payment) {
         }
         _ if id.is_tip() => Standing::NoDebt,
         _ if id.is_raise() => Standing::Raise,
+        PaymentState::Waiting(_) if payment.collection == Collection::TERMINAL => Standing::NoDebt,
+        PaymentState::Waiting(_) if id.is_late_ride() => Standing::Raise,
         PaymentState::AwaitsRegion => Standing::NoDebt,
         PaymentState::Waiting(_) if payment.collection == Collection::NOT_PAID => {
             Standing::UncheckedCash

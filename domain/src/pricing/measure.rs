@@ -1,8 +1,8 @@
 //! The distance and the time of a ride, from the position at its start to the position at its end.
 //!
 //! A trip has two trails: the one that the phone uploads, and its live positions. The one with less
-//! time in gaps counts, and a straight line bridges each gap. The quote matters only if the phone
-//! was *silent*, which means that it sent neither pings nor points:
+//! time in gaps counts, and [the road](unseen) bridges each gap. The quote matters only if the
+//! phone was *silent*, which means that it sent neither pings nor points:
 //!
 //! | situation | assumption |
 //! |---|---|
@@ -11,14 +11,15 @@
 //! | the car reached the destination, and the phone was silent for most of the ride | it drove at least the quoted distance |
 //! | the phone was silent for the last ten minutes | that silence counts only up to the quoted time |
 //!
-//! No distance is assumed for a ride that was broken off.
+//! None of these distances is assumed for a ride that was broken off.
 //!
 //! Unpaused time ends five minutes after the car's final stop, so a late press of the button earns
 //! nothing. The only cap on the distance is the top speed times the duration.
 
 use crate::pricing::meter::{self, BLACKOUT_MS, GAP_MS, Setup, distance_mm, is_at};
+use crate::pricing::unseen;
 use proto::record::positions::is_coarse;
-use proto::record::rides::trail::{Blackout, Meter};
+use proto::record::rides::trail::{Blackout, Gap, Meter};
 use proto::record::rides::trip::Transition;
 use proto::record::{Trip, TripState};
 use proto::{Point, WallMs};
@@ -27,6 +28,8 @@ use std::cmp::{Reverse, min_by_key};
 /// How long unpaused time runs on after the final stop, in milliseconds. Riders need that to pay
 /// and get out.
 const FINAL_STOP_MS: u64 = 300_000;
+/// A car within this distance of a pin has taken the same road to it, in millimetres.
+const SAME_PLACE_MM: u64 = 100_000;
 
 /// When and where a ride ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,9 +89,12 @@ pub fn measure(trip: &Trip, end: End) -> Measurement {
         || newest.is_some_and(|fix| is_coarse(fix.accuracy_m));
 
     // `lost_at` is the place from which the car is assumed to have driven on to its destination.
+    let mut counted_gaps = if trail.has_run_on { &[] } else { unseen::gaps(&trail.meter) };
     let (driven_mm, lost_at) = match [&upload, &live, trail].map(Reading::final_blackout) {
         [Some(one), Some(other), Some(before)] if destination.is_some() && !has_arrived => {
             heard_at = Some(one.since.max(other.since));
+            counted_gaps =
+                &counted_gaps[..counted_gaps.partition_point(|it| it.until <= before.since)];
             (before.distance_mm, Some(before.point))
         }
         _ if end.point.is_none() && (is_unseen || was_mostly_unseen) => {
@@ -97,13 +103,23 @@ pub fn measure(trip: &Trip, end: End) -> Measurement {
         _ => (trail.distance_mm, None),
     };
     let rest_mm = lost_at.zip(destination).map(|(a, b)| distance_mm(a, b));
-    let mut whole_mm = driven_mm + rest_mm.unwrap_or(0);
+    // If the whole ride is one gap, its road is the one that the rider was quoted.
+    let is_quoted = |Gap { ends: [from, to], .. }: &Gap| {
+        let is_near = |a, b| distance_mm(a, b) <= SAME_PLACE_MM;
+        is_near(*from, setup.pickup) && destination.is_some_and(|it| is_near(*to, it))
+    };
+    if was_mostly_unseen && has_arrived && matches!(counted_gaps, [gap] if is_quoted(gap)) {
+        counted_gaps = &[];
+    }
+    let bridges = trip.ending.as_ref().and_then(|it| it.bridges.as_deref()).unwrap_or_default();
+    let by_road_mm = driven_mm + unseen::excess_mm(counted_gaps, bridges);
+    let mut whole_mm = by_road_mm + rest_mm.unwrap_or(0);
     if was_mostly_unseen && (has_arrived || rest_mm.is_some()) {
         whole_mm = whole_mm.max(quoted_mm(trip).unwrap_or(0));
     }
 
     let until = billed_until(trip, setup.started_at, heard_at, end.at);
-    let final_stop = trail.meter.stop.filter(|_| whole_mm == driven_mm);
+    let final_stop = trail.meter.stop.filter(|_| whole_mm == by_road_mm);
     let moving_until =
         final_stop.map_or(until, |it| until.min(it.recorded_at.plus_ms(FINAL_STOP_MS)));
 
@@ -116,6 +132,14 @@ pub fn measure(trip: &Trip, end: End) -> Measurement {
         gaps_ms: trail.meter.gaps_ms,
         has_arrived,
     }
+}
+
+/// Returns the gaps of the trail that counts if a ride ends now. A plain ride has none.
+pub fn gaps(trip: &Trip, end: End) -> Vec<Gap> {
+    let Some(setup) = meter_setup(trip) else { return Vec::new() };
+    let [upload, live] = [&trip.meter, &trip.live].map(|it| Reading::new(trip, it, setup, end));
+    let trail = min_by_key(upload, live, |it| it.rank(end.at.since(setup.started_at)));
+    unseen::gaps(&trail.meter).to_vec()
 }
 
 /// Returns when the time of a ride stops counting. A driver whose phone has died ends the ride
@@ -201,12 +225,16 @@ pub fn progress_m(trip: &Trip, now: WallMs) -> u32 {
 
 /// Returns what the meters of a trip must know about it. `None` before its start.
 pub fn meter_setup(trip: &Trip) -> Option<Setup> {
-    Some(Setup {
+    Some(setup_from(trip, started_at(trip)?))
+}
+
+pub(crate) const fn setup_from(trip: &Trip, started_at: WallMs) -> Setup {
+    Setup {
         pickup: trip.pickup.point,
         is_pickup_approximate: trip.pickup.is_approximate,
-        started_at: started_at(trip)?,
+        started_at,
         top_speed_kmh: trip.top_speed_kmh,
-    })
+    }
 }
 
 /// Returns when a trip was started.

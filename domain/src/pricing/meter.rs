@@ -9,13 +9,17 @@
 //! Coarse fixes and exact repeats of the previous coordinates show only that the phone is alive.
 //! Any other fix is settled one step late, because only its successor can expose it as wrong: if no
 //! car gets from one to the other in time, the one that is nearer to the trail so far stays.
+//! [`unseen`] deals with gaps, and with positions that stay wrong for longer.
 //!
 //! Distances are on a sphere that is treated as flat between two points. They are computed in
 //! integers, so that replicas on different processors agree to the millimetre. Compared with the
 //! great circle, a step of a kilometre is wrong by less than 0.01 % up to 70 degrees of latitude.
 
+use crate::pricing::unseen;
 use proto::record::positions::is_coarse;
-use proto::record::rides::trail::{Blackout, LivePosition, Meter, REORDER_BUFFER_MAX, TrailPoint};
+use proto::record::rides::trail::{
+    Blackout, Gap, LivePosition, Meter, REORDER_BUFFER_MAX, TrailPoint,
+};
 use proto::{Point, WallMs};
 use std::cmp::min_by_key;
 
@@ -154,7 +158,9 @@ fn process(meter: &mut Meter, fix: TrailPoint, setup: Setup) {
     if is_repeat || is_coarse(fix.accuracy_m) {
         return;
     }
-    if let Some(pending) = meter.pending.filter(|it| is_jump(it, &fix, setup.top_speed_kmh)) {
+    let top_speed_kmh = if setup.top_speed_kmh == 0 { TOP_SPEED_KMH } else { setup.top_speed_kmh };
+    unseen::follow_jumps(meter, previous, fix, top_speed_kmh);
+    if let Some(pending) = meter.pending.filter(|it| is_jump(it, &fix, top_speed_kmh)) {
         let settled = meter.anchor.map_or(setup.pickup, |anchor| anchor.point);
         meter.pending = Some(min_by_key(pending, fix, |it| distance_mm(settled, it.point)));
         meter.doubted = meter.doubted.saturating_add(1);
@@ -173,8 +179,9 @@ fn settle_pending(meter: &mut Meter, setup: Setup) {
     let first =
         TrailPoint { recorded_at: setup.started_at, ..if is_bridged { pickup } else { fix } };
     let anchor = meter.anchor.get_or_insert(first);
-    meter.gaps_ms += gap_ms(anchor.recorded_at, fix.recorded_at);
-    anchor.recorded_at = fix.recorded_at;
+    let since = std::mem::replace(&mut anchor.recorded_at, fix.recorded_at);
+    let leg = Gap { ends: [anchor.point, fix.point], since, until: fix.recorded_at };
+    meter.gaps_ms += gap_ms(leg.since, leg.until);
 
     let step_mm = distance_mm(anchor.point, fix.point);
     let drift_mm = 1_000 * (u64::from(anchor.accuracy_m) + u64::from(fix.accuracy_m));
@@ -184,6 +191,9 @@ fn settle_pending(meter: &mut Meter, setup: Setup) {
     }
     if meter.stop.is_none_or(|stop| distance_mm(stop.point, anchor.point) > STOP_RADIUS_MM) {
         meter.stop = Some(fix);
+    }
+    if gap_ms(leg.since, leg.until) > 0 {
+        unseen::note_gap(meter, leg);
     }
 }
 
@@ -199,7 +209,6 @@ pub fn reach_mm(top_speed_kmh: u32, within_ms: u64) -> u64 {
 
 /// Returns true if no car gets from one point to the other in the time between them.
 fn is_jump(from: &TrailPoint, to: &TrailPoint, top_speed_kmh: u32) -> bool {
-    let top_speed_kmh = if top_speed_kmh == 0 { TOP_SPEED_KMH } else { top_speed_kmh };
     let peak_ms = to.recorded_at.since(from.recorded_at).saturating_mul(PEAK_SPEED_PCT);
     distance_mm(from.point, to.point) > reach_mm(top_speed_kmh, peak_ms) / 100
 }

@@ -13,3 +13,4 @@ pub mod measure;
 pub mod meter;
 pub mod repricing;
 pub mod surge;
+pub mod unseen;

@@ -76,6 +76,13 @@ pub(crate) struct Rules {
     pub(crate) copies_rides_for_later: bool,
     /// A driver keeps their former licence numbers, instead of only today's.
     pub(crate) keeps_former_licences: bool,
+    /// The road replaces gaps, wrong stretches and the way before a late Start, instead of a
+    /// straight line, the wrong positions and nothing.
+    pub(crate) fills_in_by_road: bool,
+    /// A ride gets a bill although its trip is cancelled, instead of only a mark for the desk.
+    pub(crate) bills_late_rides: bool,
+    /// A notice period begins when the payer is told, instead of at the end of the ride.
+    pub(crate) waits_until_told: bool,
 }
 
 impl Rules {
@@ -109,6 +116,9 @@ impl Rules {
             shares_bills_across_regions: level >= Level::FOURTH,
             copies_rides_for_later: level >= Level::FOURTH,
             keeps_former_licences: level >= Level::FOURTH,
+            fills_in_by_road: level >= Level::FOURTH,
+            bills_late_rides: level >= Level::FOURTH,
+            waits_until_told: level >= Level::FOURTH,
         }
     }
 }

@@ -9,6 +9,7 @@
 
 use crate::payments::earnings;
 use crate::rides::booking::reassign;
+use crate::rides::trip::late_ride;
 use proto::record::rides::trip::{Ended, PastTrip};
 use proto::record::{Booking, Driver, Key, Offer, Trip};
 use proto::{Point, TripId, WallMs, codec};
@@ -18,7 +19,7 @@ pub const ENDED_BOOKINGS_MAX: usize = 256;
 /// How long an ended booking stays in the state, in milliseconds: ten minutes.
 pub const ARCHIVE_AFTER_MS: u64 = 10 * 60 * 1000;
 /// How much longer it stays if a driver may still be driving one of its trips without a network, in
-/// milliseconds. The desk also shows a ride to settle for this long.
+/// milliseconds. It stays as long after the last step of a late ride.
 const LATE_STEPS_MS: u64 = 2 * 60 * 60 * 1000;
 /// Maximum number of bookings that one command archives. One command ends at most one booking, so
 /// two are enough to keep up.
@@ -57,18 +58,22 @@ pub fn has_ended<'a>(booking: &Booking, trip: impl Fn(TripId) -> Option<&'a Trip
 }
 
 /// Returns the time from which [`ARCHIVE_AFTER_MS`] counts. `None` unless the booking
-/// [has ended](has_ended).
+/// [has ended](has_ended), and so has any late ride.
 pub fn ended_at<'a>(
     booking: &Booking,
     trip: impl Fn(TripId) -> Option<&'a Trip>,
 ) -> Option<WallMs> {
-    if !has_ended(booking, &trip) {
+    let trips = || reassign::trips(booking).filter_map(&trip);
+    if !has_ended(booking, &trip) || trips().any(late_ride::is_under_way) {
         return None;
     }
     let reported_at = booking.unbilled_ride.as_ref().map(|ride| ride.reported_at);
+    let late_steps = trips().filter_map(|it| Some(it.late_ride.as_ref()?.transitions.last()?.at));
+    let reported_at = reported_at.max(late_steps.max());
     let at = booking.updated_at.max(reported_at.unwrap_or_default());
-    let was_silent = reassign::trips(booking).filter_map(trip).any(|it| it.notes().was_silent);
-    Some(if was_silent || reported_at.is_some() { at.plus_ms(LATE_STEPS_MS) } else { at })
+    let may_be_driven =
+        trips().map(Trip::notes).any(|it| it.was_silent || it.may_be_driven.is_some());
+    Some(if may_be_driven || reported_at.is_some() { at.plus_ms(LATE_STEPS_MS) } else { at })
 }
 
 /// Returns the archive records of a booking.

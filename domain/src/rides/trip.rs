@@ -23,8 +23,12 @@
 //! | hand over | end | the proof of delivery is valid |
 //! | replace | cancel, before the arrival | the system sends the step |
 //! | another car | cancel | staff send the step, or the rider of an overdue driver: [`pickup`] |
+//!
+//! A cancelled trip stays cancelled. If its driver has driven it all the same, their steps go to
+//! its [`late_ride`].
 
 pub mod backdating;
+pub mod late_ride;
 pub mod pickup;
 pub mod route;
 pub mod waiting;
@@ -37,15 +41,15 @@ use crate::pricing::measure;
 use crate::pricing::{fare, meter};
 use proto::record::Initiator;
 use proto::record::Reason;
-use proto::record::command::{CarLocation, CodeRule, TripRules, TripStep};
+use proto::record::command::{CarLocation, CodeRule, StepReport, TripRules, TripStep};
 use proto::record::events::event::EventKind;
 use proto::record::people::party::Pin;
 use proto::record::rides::booking::{Booking, Offer, OfferState};
 use proto::record::rides::delivery::{Handover, Proof, ProofRule};
-use proto::record::rides::trail::{LivePosition, Meter, TrailPiece, TrailPoint};
+use proto::record::rides::trail::{Gap, LivePosition, Meter, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{
-    CODE_ATTEMPTS_MAX, DriverCard, Earned, Edit, Ended, RiderCard, Route, StartCode, StopState,
-    Transition, Trip, TripState,
+    CODE_ATTEMPTS_MAX, DriverCard, Earned, Edit, Ended, Ending, RiderCard, Route, StartCode,
+    StopState, Transition, Trip, TripState,
 };
 use proto::{Code, DriverId, RegionId, RiderId, TripId, WallMs};
 
@@ -56,12 +60,14 @@ pub const TRANSITIONS_MAX: usize = 208;
 /// How long a trip may go without a transition before it counts as abandoned, in milliseconds.
 const ABANDONED_AFTER_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Returns true if an open trip has had no transition for a day. That happens if the phones are
-/// lost, or if a backup has restored a trip that had since ended. Such a trip is cancelled without
-/// a charge, so that its rider and driver are free.
+/// Returns true if an open trip or late ride has had no transition for a day. That happens if the phones are
+/// lost, or if a backup has restored a trip that had since ended. Such a trip is cancelled, so that
+/// its rider and driver are free. If it had started, it leaves a [`late_ride`].
 pub fn is_abandoned(trip: &Trip, now: WallMs) -> bool {
     let is_old = |last: &Transition| now.since(last.at) > ABANDONED_AFTER_MS;
-    !trip.state.is_over() && trip.transitions.last().is_some_and(is_old)
+    let late = trip.late_ride.as_ref().map(|ride| (ride.state, &ride.transitions));
+    let (state, transitions) = late.unwrap_or((trip.state, &trip.transitions));
+    !state.is_over() && transitions.last().is_some_and(is_old)
 }
 
 /// The parties of a new trip.
@@ -138,6 +144,7 @@ pub fn create(
         terminal_slip: None,
         review: None,
         pickup_notes: None,
+        late_ride: None,
         handover: booking.delivery.clone().map(|delivery| {
             Box::new(Handover {
                 delivery: *delivery,
@@ -250,8 +257,8 @@ pub fn step(
     if to == TripState::Paused && to != from && !has_spare_transitions(trip) {
         return Err(Code::TripAlreadyPaused);
     }
-    let age_ms = backdating::accepted_age_ms(trip, step, initiator.car, stamp);
-    let reason = apply_step(trip, step, initiator, stamp.at, age_ms)?;
+    let mut age_ms = backdating::accepted_age_ms(trip, step, initiator.car, stamp);
+    let reason = apply_step(trip, step, initiator, stamp.at, &mut age_ms)?;
     trip.state = to;
     trip.release_due = to.is_over();
     record_transition(trip, Some(from), initiator.by, reason, stamp, events);
@@ -293,13 +300,13 @@ fn has_spare_transitions(trip: &Trip) -> bool {
 }
 
 /// Checks the conditions that are specific to a step, such as the PIN at the start, and stores the
-/// step's data. Returns the reason to record with the transition.
+/// step's data. Returns the reason to record with the transition. A late Start raises `age_ms`.
 fn apply_step(
     trip: &mut Trip,
     step: &TripStep,
     initiator: StepInitiator,
     at: WallMs,
-    age_ms: Option<u32>,
+    age_ms: &mut Option<u32>,
 ) -> Result<Option<Reason>, Code> {
     let taken_at = WallMs(at.0.saturating_sub(age_ms.map_or(0, u64::from)));
     match step {
@@ -307,8 +314,14 @@ fn apply_step(
             if initiator.by == Initiator::Driver {
                 check_start_code(trip, *pin)?;
             }
-            trip.waited_ms = waiting::charged_ms(trip, initiator, taken_at).unwrap_or(0);
-            backdating::begin_meters(trip, initiator.car.report.unwrap_or_default(), at);
+            if let Some(departure) = backdating::departure(trip, initiator.car, taken_at, at) {
+                *age_ms = u32::try_from(at.since(departure.at)).ok();
+                trip.waited_ms = waiting::charged_for_stay_ms(trip, departure.stay).unwrap_or(0);
+                backdating::begin_meters_at_pickup(trip, departure);
+            } else {
+                trip.waited_ms = waiting::charged_ms(trip, initiator, taken_at).unwrap_or(0);
+                backdating::begin_meters(trip, initiator.car.report.unwrap_or_default(), at);
+            }
         }
         TripStep::Cancel { reason } => {
             note_car_at_cancellation(trip, initiator.car, at);
@@ -461,6 +474,11 @@ pub fn add_trail(
     piece: &TrailPiece,
     at: WallMs,
 ) -> Vec<TrailPoint> {
+    if let Some(mut ride) = late_ride::as_driven(trip).filter(|it| !it.state.is_over()) {
+        let points = add_trail(&mut ride, driver, piece, at);
+        late_ride::store(trip, ride);
+        return points;
+    }
     let Some(setup) = measure::meter_setup(trip) else { return Vec::new() };
     if driver != trip.driver || trip.state.is_over() {
         return Vec::new();
@@ -481,6 +499,23 @@ pub fn add_live_position(trip: &mut Trip, seen: LivePosition, at: WallMs) {
     {
         meter::add_live(&mut trip.live, seen, setup);
     }
+}
+
+/// Returns the gaps for which a driver's End needs [bridges](crate::pricing::unseen::bridge).
+pub fn gaps_at_end(
+    trip: &Trip,
+    ending: &Ending,
+    report: Option<StepReport>,
+    stamp: Stamp,
+) -> Vec<Gap> {
+    let late = late_ride::resume(trip, &TripStep::End(Ending::default()), report, stamp);
+    let age_ms = report.map_or(0, |report| report.age_ms);
+    let end = measure::End {
+        at: WallMs(stamp.at.0.saturating_sub(age_ms.into())),
+        point: ending.dropoff,
+        is_late: age_ms >= backdating::AGE_MIN_MS,
+    };
+    measure::gaps(late.as_ref().unwrap_or(trip), end)
 }
 
 /// Returns what it would cost the rider to cancel a trip now, in minor units. If the cancellation

@@ -3,7 +3,9 @@
 
 mod attacks;
 mod honest;
+mod late_rides;
 mod paying;
 mod recorded;
 mod rules;
+mod unseen;
 mod world;

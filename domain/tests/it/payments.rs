@@ -121,7 +121,7 @@ impl Model {
                 let result = Charge::Failed { attempt: number, why: Failure::CardDeclined };
                 Command::RecordCharge { payment: payment_id, result }
             }
-            11 => Command::PayAgain { payment: payment_id, cancelled: None },
+            11 => Command::PayAgain { payment: payment_id, cancelled: None, card: None },
             12 => Command::WriteOff { payment: payment_id, intent: None },
             13 => {
                 let Some(payment) = self.archive.get(&payment_id) else { return };
@@ -220,10 +220,11 @@ fn a_card_of_a_new_customer_is_charged_by_a_new_intent() {
     ] {
         model.does(command).unwrap();
     }
-    let early = model.does(Command::PayAgain { payment: id, cancelled: None });
+    let early = model.does(Command::PayAgain { payment: id, cancelled: None, card: None });
     assert_eq!(early, Err(Code::Retry), "the intent of the old customer can't charge the card");
     let cancelled = Some("pi_1".to_owned());
-    let Ok(Entity::Payment(again)) = model.does(Command::PayAgain { payment: id, cancelled })
+    let Ok(Entity::Payment(again)) =
+        model.does(Command::PayAgain { payment: id, cancelled, card: None })
     else {
         panic!("the payment can't continue")
     };

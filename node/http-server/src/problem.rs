@@ -20,13 +20,13 @@ pub struct Problem {
     pub quote: Option<Box<api::RideQuote>>,
     /// The current stops of a trip, if they have changed.
     pub route: Option<Box<api::Route>>,
-    /// What a wallet lacks, in minor units.
-    pub missing_minor: Option<u64>,
+    /// What a wallet lacks, or the price that a request has not accepted, in minor units.
+    pub amount_minor: Option<u64>,
 }
 
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
-        Self { refusal, served: None, quote: None, route: None, missing_minor: None }
+        Self { refusal, served: None, quote: None, route: None, amount_minor: None }
     }
 }
 
@@ -129,6 +129,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::TripAlreadyPaused
         | Code::TripNotPaused
         | Code::PriceChanged
+        | Code::PriceNotAccepted
         | Code::RatingClosed
         | Code::DriverUnsuitable
         | Code::CardNotReady
@@ -183,7 +184,8 @@ impl Problem {
             region: region.map(RegionId::get),
             quote: self.quote.as_deref().cloned(),
             route: self.route.as_deref().cloned(),
-            missing_minor: self.missing_minor,
+            missing_minor: self.amount_minor.filter(|_| *code == Code::WalletTooLow),
+            price_minor: self.amount_minor.filter(|_| *code == Code::PriceNotAccepted),
             trace_id: crate::problem::format_trace_id(trace),
         }
     }

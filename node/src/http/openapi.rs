@@ -82,7 +82,7 @@ endpoints! {
     ChangeBooking: BookingNotFound Unauthorized BookingEnded InvalidAgreedPrice InvalidTip KeyReused;
     ReplaceBooking: BookingNotFound BookingAssigned BookingEnded CannotCancelInProgress UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderBanned TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow KeyReused;
     SearchAgain: BookingNotFound BookingScheduled BookingAssigned BookingEnded RiderBusy KeyReused;
-    CancelBooking: BookingNotFound Unauthorized CannotCancelInProgress BookingEnded KeyReused;
+    CancelBooking: BookingNotFound PriceNotAccepted Unauthorized CannotCancelInProgress BookingEnded KeyReused;
     Decline: DriverNotFound OfferNotFound OfferExpired OfferTaken OfferAlreadyAccepted KeyReused;
     Accept: DriverNotFound OfferNotFound OfferExpired OfferTaken OfferAlreadyAccepted DriverBusy KeyReused;
     ReadTrip: TripNotFound;
@@ -94,7 +94,7 @@ endpoints! {
     End: BadCoordinate TripNotFound UnauthorizedDriver ProofRequired InvalidMeterReading InvalidOtp OtpTriesExceeded TripNotStarted TripAlreadyEnded TripCancelled KeyReused;
     NoShow: TripNotFound UnauthorizedDriver WaitLonger NotAtPlace TripAlreadyStarted TripAlreadyEnded TripCancelled KeyReused;
     Undeliverable: TripNotFound UnauthorizedDriver WaitLonger NotAtPlace StopsFixed TripNotStarted TripNotPaused TripAlreadyEnded TripCancelled KeyReused;
-    Reroute: BadCoordinate NotServed RideTooLong TripNotFound Unauthorized UnauthorizedDriver StopsChanged StopsFixed TripAlreadyEnded TripCancelled KeyReused;
+    Reroute: BadCoordinate NotServed RideTooLong TripNotFound Unauthorized UnauthorizedDriver StopsChanged StopsFixed PriceNotAccepted TripAlreadyEnded TripCancelled KeyReused;
     ReportCash: TripNotFound UnauthorizedDriver CashNotDue AmountNotRound KeyReused;
     CancelTrip: BadCoordinate TripNotFound UnauthorizedDriver Unauthorized CannotCancelInProgress TripAlreadyCompleted TripCancelled KeyReused;
     AnswerSafetyCheck: TripNotFound Unauthorized;
@@ -127,7 +127,8 @@ endpoints! {
     RevokeLinks: BookingNotFound BookingEnded;
     Track: NoSuchPath;
     ReadLinkedBill: NoSuchPath;
-    PayLinkedBill: NoSuchPath PaymentSettled CardMissing;
+    PayLinkedBill: NoSuchPath PaymentSettled CardMissing CardNotReady;
+    CheckOutLinkedBill: NoSuchPath;
     ObjectToLinkedBill: NoSuchPath BillDecided;
     Events: ;
     EventSchema: NoSuchPath;

@@ -8,7 +8,7 @@ use domain::policy::Policy;
 use proto::Point;
 use proto::record::positions::cell::CarPosition;
 use proto::units::Clock;
-use roads::{FileError, Roads, Snap};
+use roads::{FileError, Roads, Route, Snap};
 use services::config::Config;
 use services::documents::CurrentDocuments;
 use std::collections::BTreeMap;
@@ -39,6 +39,10 @@ pub(crate) fn estimator(
 
 struct RoadEstimator {
     roads: Arc<Roads>,
+}
+
+fn drive_along(route: Route) -> Drive {
+    Drive { ms: route.duration_ms(), road_m: route.whole_m(), is_guess: false }
 }
 
 impl Eta for RoadEstimator {
@@ -96,15 +100,13 @@ impl Eta for RoadEstimator {
     }
 
     fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive {
-        if !policy.roads_eta {
-            return StraightLine.drive(policy, from, to);
-        }
-        match self.roads.route(from, to) {
-            Ok(route) => {
-                Drive { ms: route.duration_ms(), road_m: route.whole_m(), is_guess: false }
-            }
-            Err(_) => StraightLine.drive(policy, from, to),
-        }
+        let route = policy.roads_eta.then(|| self.roads.route(from, to));
+        route.and_then(Result::ok).map_or_else(|| StraightLine.drive(policy, from, to), drive_along)
+    }
+
+    fn drive_of_car(&self, policy: &Policy, from: Point, to: Point) -> Drive {
+        let route = policy.roads_eta.then(|| self.roads.route_between_cars(from, to));
+        route.and_then(Result::ok).map_or_else(|| StraightLine.drive(policy, from, to), drive_along)
     }
 
     fn nearest_stop(&self, policy: &Policy, place: Point) -> Option<Point> {

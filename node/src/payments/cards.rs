@@ -20,7 +20,7 @@ use proto::{Code, RiderId};
 
 /// Returns the response to a rider whose request a payment service has not served. A repeat does
 /// not help after a refusal, so operators find its reason in the log.
-fn provider_problem(rider: RiderId, error: ProviderError) -> Problem {
+pub(super) fn provider_problem(rider: RiderId, error: ProviderError) -> Problem {
     let detail = format!("{error}; no card was changed");
     match error {
         ProviderError::Missing => Refusal::from(Code::ProviderNotFound).into(),

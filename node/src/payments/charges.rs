@@ -10,19 +10,19 @@ use api::{
 };
 use axum::extract::State;
 use axum::http::StatusCode;
-use domain::payments::payment::is_charged;
+use domain::payments::payment::{is_charged, notice_ms};
 use forwarding::router::Served;
 use http_server::access;
 use http_server::access::STAFF;
-use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::extractors::{Id, JsonBody, REQUEST_TIMEOUT_MS, RequestContext};
 use http_server::problem::Problem;
 use http_server::reader::DataKind;
 use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::machine::Level;
-use proto::record::command::Idempotency;
+use proto::record::command::{Command, Idempotency};
 use proto::record::payments::{CashReceiver, Method, PaymentState};
-use proto::record::{Booking, BookingState, Trip};
+use proto::record::{self, Booking, BookingState, Trip};
 use proto::rpc::{
     AbandonRefund, Context, GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash,
     RefundPayment, Rpc, WriteOff,
@@ -79,8 +79,11 @@ pub(super) async fn read(
 access!(payment: RIDER | GATEWAY | STAFF, Payment);
 /// Returns a payment.
 ///
-/// The payment of a trip has the trip's id, with `pay_` instead of `trp_`. A raise, and a tip after
-/// the ride, have ids of their own, which are on the trip's receipt.
+/// The payment of a trip has the trip's id, with `pay_` instead of `trp_`. A raise, a late ride and
+/// a tip after the ride have ids of their own, which are on the trip's receipt. If a cancelled trip
+/// has no fee, its id also finds the payment of its late ride.
+///
+/// When its payer reads a waiting bill, its notice period begins, unless a message has done that.
 #[utoipa::path(
     get,
     path = "/v1/payments/{id}",
@@ -93,7 +96,29 @@ pub(crate) async fn payment(
     call: RequestContext,
     Id(payment): Id<PaymentId>,
 ) -> Reply {
-    call.respond(StatusCode::OK, read(&app, &call, payment).await, views::payment)
+    let mut served = read(&app, &call, payment).await;
+    if payment.is_bill() && served.result.as_ref().is_err_and(|it| it.code == Code::PaymentNotFound)
+    {
+        served = read(&app, &call, PaymentId::of_late_ride(payment.trip())).await;
+    }
+    if let Ok(PaymentReply { payment, .. }) = &mut served.result
+        && call.reader().is_rider(payment.payer)
+        && (call.staff().is_none() || call.token().is_none())
+    {
+        *payment = note_opened(&app, payment.clone()).await;
+    }
+    call.respond(StatusCode::OK, served, views::payment)
+}
+
+/// Begins the notice period of a bill that its payer is about to see, and returns the bill. If that
+/// fails, the bill stays the office's until they open it again.
+pub(super) async fn note_opened(app: &App, payment: record::Payment) -> record::Payment {
+    if notice_ms(&payment).is_none() {
+        return payment;
+    }
+    let context = app.router.internal_context(REQUEST_TIMEOUT_MS);
+    let begun = app.router.submit(Command::BeginNotice { payment: payment.id }, None, context);
+    Box::pin(begun).await.result.unwrap_or(payment)
 }
 
 access!(pay: RIDER | GATEWAY, Payment);
@@ -123,7 +148,7 @@ pub(crate) async fn pay(
     let rider = call.rider()?;
     let idempotency = call.idempotency(&sent);
     let return_url = sent.value.return_url.as_deref().map(validate::return_url).transpose()?;
-    let request = PayAgain { payment, rider, idempotency, return_url };
+    let request = PayAgain { payment, rider, idempotency, return_url, card: None };
     call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)
 }
 
@@ -276,13 +301,13 @@ pub(crate) async fn find(
     Ok(app.router.send(request, context).await.result?.pop())
 }
 
-/// Reads the payments of a trip's bill, its raises and its late tip, as far as they exist.
+/// Reads the payments of a trip's bill, its raises, its late ride and its late tip, as far as they exist.
 pub(crate) async fn of_trip(
     app: &App,
     context: Context,
     trip: &Trip,
 ) -> Result<Vec<PaymentReply>, Refusal> {
-    if !is_charged(trip) {
+    if !is_charged(trip) && trip.late_ride.is_none() {
         return Ok(Vec::new());
     }
     let payments = PaymentId::all_of(trip.id).collect();
@@ -298,6 +323,17 @@ pub(crate) async fn status_of(
 ) -> Result<Option<PaymentStatus>, Refusal> {
     let Some(trip) = trip.filter(|trip| is_charged(trip)) else { return Ok(None) };
     let found = find(app, context, PaymentId::of(trip.id)).await?;
+    Ok(found.map(|reply| views::payment_status(reply.payment.state)))
+}
+
+/// Returns the current status of the payment of a trip's late ride, if there is one.
+pub(crate) async fn late_status_of(
+    app: &App,
+    context: Context,
+    trip: Option<&Trip>,
+) -> Result<Option<PaymentStatus>, Refusal> {
+    let Some(trip) = trip.filter(|trip| trip.late_ride.is_some()) else { return Ok(None) };
+    let found = find(app, context, PaymentId::of_late_ride(trip.id)).await?;
     Ok(found.map(|reply| views::payment_status(reply.payment.state)))
 }
 

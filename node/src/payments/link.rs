@@ -5,20 +5,27 @@
 use crate::App;
 use crate::city_views::seller;
 use crate::http::openapi;
-use crate::payments::charges::PROVIDER_TIMEOUT_MS;
+use crate::payments::cards::provider_problem;
+use crate::payments::charges::{PROVIDER_TIMEOUT_MS, note_opened};
 use crate::payments::{validate, views};
-use api::{CardBrand, LinkedBill, NewObjection, NewPaymentAttempt};
+use api::{
+    CardBrand, CardCheckout, LinkedBill, LinkedPaymentAttempt, NewCardCheckout, NewObjection,
+};
 use axum::extract::{FromRequestParts, State};
+use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
+use domain::payments::provider::Checkout;
+use domain::rides::trip::late_ride;
 use http_server::access;
 use http_server::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
 use http_server::gate::bearer;
 use http_server::problem::{Problem, invalid_link};
 use http_server::response::{Json, Reply};
-use proto::code::Refusal;
+use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::quota::Holder;
-use proto::record::payments::PaymentState;
+use proto::record::payments::{Card, Collection, PaymentState};
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Bill;
 use proto::record::{Payment, Trip};
@@ -50,11 +57,29 @@ impl FromRequestParts<App> for PaymentLink {
             return Err(invalid_link().into());
         }
         let trip = app.router.send(GetTrip { trip: id.trip() }, context).await;
-        Ok(Self { payment, trip: trip.result.map_err(without_details)? })
+        Ok(Self { payment, trip: late_ride::paid_by(trip.result.map_err(without_details)?, id) })
     }
 }
 
 impl PaymentLink {
+    fn admit_provider_call(&self, app: &App) -> Result<(), Problem> {
+        let payer = Party::Rider(self.payment.payer);
+        Ok(app.http.rate_limits.admit_provider_call_of(Some(payer), Holder::person(payer))?)
+    }
+
+    /// Returns the card that the link's holder has entered on the provider's page.
+    async fn entered_card(&self, app: &App, setup: String) -> Result<Card, Problem> {
+        app.cluster_info.require_level(Level::FOURTH)?;
+        if !matches!(self.payment.collection, Collection::Card | Collection::NOT_PAID) {
+            return Err(Problem::bad_request("setup", "this bill is not paid by card"));
+        }
+        self.admit_provider_call(app)?;
+        let payer = self.payment.payer;
+        let card = app.provider.finish_setup(payer, setup).await;
+        let card = card.map_err(|error| provider_problem(payer, error))?;
+        Ok(card.ok_or(Refusal::from(Code::CardNotReady))?)
+    }
+
     /// Sends a request that may call the payment service, on the payer's quota, and responds with
     /// the bill after it.
     async fn send_to_provider(
@@ -62,8 +87,7 @@ impl PaymentLink {
         app: &App,
         request: impl Rpc<Response = PaymentReply>,
     ) -> Reply {
-        let payer = Party::Rider(self.payment.payer);
-        app.http.rate_limits.admit_provider_call_of(Some(payer), Holder::person(payer))?;
+        self.admit_provider_call(app)?;
         let context = app.router.internal_context(PROVIDER_TIMEOUT_MS);
         let PaymentReply { payment, challenge, .. } =
             app.router.send(request, context).await.result?;
@@ -78,7 +102,7 @@ access!(read: signed);
 /// The payer of a waiting bill gets the link by SMS and mail. The bearer token is the text after
 /// `#` in it. It is valid while the bill waits, and for a week after the last attempt or decision.
 /// A link that is forged or has ended gets `NO_SUCH_PATH`. One link may send five requests a
-/// second.
+/// second. Reading a waiting bill begins its notice period, unless a message has done that.
 #[utoipa::path(
     get,
     path = "/v1/payment-link",
@@ -87,11 +111,12 @@ access!(read: signed);
     responses((status = 200, description = "The bill", body = LinkedBill), openapi::ReadLinkedBill),
 )]
 pub(crate) async fn read(State(app): State<App>, link: PaymentLink) -> Reply {
-    Ok(Json(view(&app, link.payment, link.trip)?).into_response())
+    let payment = note_opened(&app, link.payment).await;
+    Ok(Json(view(&app, payment, link.trip)?).into_response())
 }
 
 access!(pay: signed);
-/// Pays the bill of a payment link, by the payer's saved card or wallet.
+/// Pays the bill of a payment link, by the payer's saved card or wallet, or by an entered card.
 ///
 /// The response comes after the payment service has responded, or after 8 seconds. If it has a
 /// `redirect_url`, send the browser there, and request a `look-up` when it is back. A repeat never
@@ -101,17 +126,51 @@ access!(pay: signed);
     path = "/v1/payment-link/pay",
     operation_id = "pay_linked_bill",
     tag = "payments",
-    request_body = NewPaymentAttempt,
+    request_body = LinkedPaymentAttempt,
     responses((status = 200, description = "The bill", body = LinkedBill), openapi::PayLinkedBill),
 )]
 pub(crate) async fn pay(
     State(app): State<App>,
     link: PaymentLink,
-    sent: JsonBody<NewPaymentAttempt>,
+    sent: JsonBody<LinkedPaymentAttempt>,
 ) -> Reply {
     let Payment { id: payment, payer: rider, .. } = link.payment;
     let return_url = sent.value.return_url.as_deref().map(validate::return_url).transpose()?;
-    link.send_to_provider(&app, PayAgain { payment, rider, idempotency: None, return_url }).await
+    let card = match sent.value.setup {
+        Some(setup) => Some(Box::new(link.entered_card(&app, setup).await?)),
+        None => None,
+    };
+    let request = PayAgain { payment, rider, idempotency: None, return_url, card };
+    link.send_to_provider(&app, request).await
+}
+
+access!(check_out: signed);
+/// Lets the holder of a payment link enter a card on a page of the payment service.
+///
+/// Keep `setup`, and send the browser to `url`. When it is back, send `setup` with `pay`. The card
+/// pays only this bill, and does not replace the rider's saved one.
+#[utoipa::path(
+    post,
+    path = "/v1/payment-link/checkout",
+    operation_id = "check_out_linked_bill",
+    tag = "payments",
+    request_body = NewCardCheckout,
+    responses((status = 201, description = "The page", body = CardCheckout), openapi::CheckOutLinkedBill),
+)]
+pub(crate) async fn check_out(
+    State(app): State<App>,
+    link: PaymentLink,
+    sent: JsonBody<NewCardCheckout>,
+) -> Reply {
+    let return_url = validate::return_url(&sent.value.return_url)?;
+    app.cluster_info.require_level(Level::FOURTH)?;
+    link.admit_provider_call(&app)?;
+    let payer = link.payment.payer;
+    // A new customer of the provider, so that its page shows nothing of the payer's own card.
+    let started = app.provider.start_checkout(payer, None, return_url).await;
+    let Checkout { reference: setup, url } =
+        started.map_err(|error| provider_problem(payer, error))?;
+    Ok((StatusCode::CREATED, Json(CardCheckout { setup, url })).into_response())
 }
 
 access!(look_up: signed);

@@ -37,6 +37,7 @@ pub(crate) fn routes() -> Routes {
         tips::add,
         link::read,
         link::pay,
+        link::check_out,
         link::look_up,
         link::object,
         balances::accounts,

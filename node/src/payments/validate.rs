@@ -67,6 +67,7 @@ pub(crate) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), 
         api::AdjustmentKind::Reduction
         | api::AdjustmentKind::Tip
         | api::AdjustmentKind::Raise
+        | api::AdjustmentKind::LateRide
         | api::AdjustmentKind::CashKept
         | api::AdjustmentKind::Reversal => {
             return Err(Problem::bad_request("kind", "is one that only the cluster posts"));

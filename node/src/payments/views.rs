@@ -106,6 +106,7 @@ pub(crate) const fn review_reason(reason: ReviewReason) -> api::ReviewReason {
         ReviewReason::Unproven => api::ReviewReason::Unproven,
         ReviewReason::Allowance => api::ReviewReason::Allowance,
         ReviewReason::LowPrice => api::ReviewReason::LowPrice,
+        ReviewReason::LateRide => api::ReviewReason::LateRide,
     }
 }
 
@@ -125,6 +126,7 @@ pub(crate) fn adjustment(reader: Reader, past: PastAdjustment) -> api::Adjustmen
             AdjustmentKind::Reduction => api::AdjustmentKind::Reduction,
             AdjustmentKind::Tip => api::AdjustmentKind::Tip,
             AdjustmentKind::Raise => api::AdjustmentKind::Raise,
+            AdjustmentKind::LateRide => api::AdjustmentKind::LateRide,
             AdjustmentKind::CashKept => api::AdjustmentKind::CashKept,
             AdjustmentKind::Reversal => api::AdjustmentKind::Reversal,
         },

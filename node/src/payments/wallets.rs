@@ -104,5 +104,5 @@ pub(crate) async fn with_shortfall(
     let missing = money(missing_minor, currency.decimals());
     let detail = format!("the wallet lacks {missing} {currency}; try again with a new key");
     let refusal = Refusal::new(Code::WalletTooLow, detail);
-    Err(Problem { refusal, missing_minor: Some(missing_minor), ..problem })
+    Err(Problem { refusal, amount_minor: Some(missing_minor), ..problem })
 }

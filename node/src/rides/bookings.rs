@@ -23,6 +23,7 @@ use http_server::problem::Problem;
 use http_server::reader::DataKind;
 use http_server::response::Reply;
 use proto::code::Refusal;
+use proto::machine::Level;
 use proto::record::command::Idempotency;
 use proto::record::rides::booking::BookingOrigin;
 use proto::record::rides::booking::{BookingDraft, PreassignedDriver};
@@ -337,7 +338,8 @@ access!(cancel: RIDER | GATEWAY | DISPATCHER | SUPPORT, Booking);
 ///
 /// Without a driver, this is free of charge. After the reply, no driver is shown an offer for it.
 /// With a driver, it cancels the trip, as `POST /v1/trips/{id}/cancel` does. That may cost a fee:
-/// `GET /v1/policies/cancellation-fee?trip_id=` returns the fee in advance.
+/// `GET /v1/policies/cancellation-fee?trip_id=` returns the fee in advance. Send it as
+/// `max_fee_minor`, because the free time may end while the rider decides.
 ///
 /// Staff use their own token and do not send `X-User-ID`. Then the rider gets no strike.
 #[utoipa::path(
@@ -359,7 +361,10 @@ pub(crate) async fn cancel(
     let idempotency = call.idempotency(&sent);
     let staff = call.staff();
     let reason = validate::reason(sent.value.reason, rider.is_none() || staff.is_some())?;
-    let request = CancelBooking { booking, rider, reason, staff, idempotency };
+    // Nobody may be kept from cancelling until an upgrade has finished.
+    let can_bound = app.cluster_info.require_level(Level::FOURTH).is_ok();
+    let max_fee_minor = sent.value.max_fee_minor.filter(|_| can_bound);
+    let request = CancelBooking { booking, rider, reason, staff, idempotency, max_fee_minor };
     let served = app.router.send(request, call.context().within_ms(CANCEL_TIMEOUT_MS)).await;
     call.respond(StatusCode::OK, served, views::booking)
 }

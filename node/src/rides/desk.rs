@@ -20,6 +20,7 @@ use http_server::problem::Problem;
 use http_server::reader::DataKind;
 use http_server::response::{Json, Reply};
 use proto::record;
+use proto::record::TripState;
 use proto::record::command::Command;
 use proto::record::rides::itinerary::SharingMode;
 use proto::rpc::{GetBooking, GetTrip, SearchAgain};
@@ -147,12 +148,15 @@ pub(super) async fn check_amounts(
     }
     let trip = app.router.send(GetTrip { trip }, call.context()).await.value()?;
     let is_stranger = !call.has_role(STAFF) && call.driver()? != trip.driver;
-    if is_stranger || trip.state.is_over() {
+    // The End of a cancelled trip can still make a bill.
+    let ride_state = trip.late_ride.as_ref().map_or(trip.state, |ride| ride.state);
+    if is_stranger || ride_state == TripState::Completed {
         return Ok(()); // The step is refused, or is a repeat that gets its first response.
     }
     let point = validate::optional_point("dropoff", end.dropoff)?;
     let limit = Limit::of_meter(&trip, End { at: app.clock.wall(), point, is_late: false });
-    if fare::has_taximeter(&trip.quote) && !limit.allows(end.meter_minor) {
+    // The limit of a late ride follows from its way, which only the step itself measures.
+    if fare::has_taximeter(&trip.quote) && !trip.state.is_over() && !limit.allows(end.meter_minor) {
         return Err(limit.refusal(Code::InvalidMeterReading, "meter_minor").into());
     }
     if end.extras.is_empty() {

@@ -9,9 +9,11 @@ use axum::extract::State;
 use domain::policy::rules::RuleInput;
 use domain::pricing::{measure, repricing};
 use domain::rides::terms::{self, Journey};
+use domain::rides::trip::route;
 use http_server::access;
 use http_server::access::STAFF;
 use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
 use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::record::command::{NewRoute, TripStep};
@@ -31,7 +33,8 @@ access!(reroute: RIDER | DRIVER | GATEWAY | DISPATCHER, Trip);
 ///
 /// The change is priced as a new booking would be, with the old surge. Once the car has driven half
 /// of the quoted distance, the rates stay, and a fixed price becomes the minimum. Only the rider's
-/// own change moves the quote with which the bill is compared before it is charged.
+/// own change moves the quote with which the bill is compared before it is charged. So show them the
+/// new price first, with `max_fare_minor`.
 ///
 /// If the driver has reached a stop meanwhile, or the stops were changed from another phone, the
 /// response is `STOPS_CHANGED`. It has the current ones as `route`.
@@ -51,7 +54,7 @@ pub(crate) async fn reroute(
 ) -> Reply {
     let party = if call.has_role(STAFF) { None } else { Some(call.party()?) };
     let idempotency = call.idempotency(&sent);
-    let api::NewRoute { stops, destination, stops_version: version } = sent.value;
+    let api::NewRoute { stops, destination, stops_version: version, max_fare_minor } = sent.value;
     let stops = place::stops(stops)?;
     let destination = place::place("destination", destination)?;
     let before = app.router.send(GetTrip { trip }, call.context()).await.value()?;
@@ -62,7 +65,16 @@ pub(crate) async fn reroute(
     let booking =
         app.router.send(GetBooking { booking: before.booking }, call.context()).await.value()?;
     let quote = estimate(&app, &booking, &before, ahead, party.is_none()).await?;
-    let step = TripStep::Reroute(Box::new(NewRoute { version, stops, destination, quote }));
+    let new = NewRoute { version, stops, destination, quote };
+    // The step itself refuses a change that is not possible, or repeats its first response.
+    if let Some(max_minor) = max_fare_minor.filter(|_| !before.state.is_over())
+        && let Ok(price_minor) = route::price_after(before, &new, app.clock.wall())
+        && price_minor > max_minor
+    {
+        let refused = Problem::from(Refusal::from(Code::PriceNotAccepted));
+        return Err(Problem { amount_minor: Some(price_minor), ..refused });
+    }
+    let step = TripStep::Reroute(Box::new(new));
     let Some(Party::Rider(rider)) = party else {
         return driver_or_staff_step(&app, &call, trip, step, None, idempotency).await;
     };

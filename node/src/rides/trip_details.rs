@@ -15,6 +15,7 @@ use axum::http::StatusCode;
 use domain::payments::payment::awaits_cash;
 use domain::pricing::{measure, meter};
 use domain::rides::history;
+use domain::rides::trip::late_ride;
 use forwarding::router::Served;
 use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use http_server::paging::PageQuery;
@@ -82,7 +83,9 @@ async fn add_trail(
         app.pings.apply_without_waiting(current);
     }
     call.respond(StatusCode::ACCEPTED, served, |_, trip: Trip| {
-        let started_at = if trip.state.is_over() { None } else { measure::started_at(&trip) };
+        let late = late_ride::as_driven(&trip);
+        let ride = late.as_ref().unwrap_or(&trip);
+        let started_at = if ride.state.is_over() { None } else { measure::started_at(ride) };
         let now = app.clock.wall();
         let counted = |point: &&TrailPoint| {
             started_at.is_some_and(|at| meter::is_within_trip(point.recorded_at, at, now))
@@ -195,10 +198,16 @@ pub(crate) async fn trip(
     if served.result.as_ref().is_ok_and(|trip| trip.state.is_over()) {
         eligibility::check_not_banned(&app, &call).await?;
     }
-    let payment = charges::status_of(&app, call.context(), served.result.as_ref().ok()).await;
+    let statuses = async {
+        let trip = served.result.as_ref().ok();
+        let payment = charges::status_of(&app, call.context(), trip).await?;
+        Ok::<_, Refusal>((payment, charges::late_status_of(&app, call.context(), trip).await?))
+    };
+    let statuses = statuses.await;
     // A stale reply must not need the leader, and may lag behind the payment.
-    let payment = if old { payment.unwrap_or_default() } else { payment? };
-    let details = TripDetails { approach: car_approach(&app, &call, &served).await, payment };
+    let (payment, late_payment) = if old { statuses.unwrap_or_default() } else { statuses? };
+    let approach = car_approach(&app, &call, &served).await;
+    let details = TripDetails { approach, payment, late_payment };
     stale::with_stale_header(&call, served, old, |reader, trip| {
         views::trip_with(reader, trip, &details)
     })
@@ -241,7 +250,10 @@ pub(crate) async fn active(State(app): State<App>, call: RequestContext) -> Repl
     if let Ok(trip) = &served.result {
         Box::pin(app.regions.check_read(RideId::Trip(trip.id))).await?;
     }
-    let details = TripDetails { approach: car_approach(&app, &call, &served).await, payment: None };
+    let details = TripDetails {
+        approach: car_approach(&app, &call, &served).await,
+        ..TripDetails::default()
+    };
     call.respond(StatusCode::OK, served, |reader, trip| views::trip_with(reader, trip, &details))
 }
 

@@ -223,6 +223,9 @@ access!(end: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// The rider cannot book again until the trip has ended. If the driver's phone is dead, a
 /// dispatcher or an operator can end the trip, with `X-Driver-ID`.
 ///
+/// A trip that was cancelled without its driver's knowledge stays so, and refuses their steps with
+/// `TRIP_CANCELLED`. But they count for its `late_ride`, so send all of them.
+///
 /// A delivery needs its proof: `otp` or `reference`. After five wrong codes, or without the proof,
 /// only an operator can end it, without `X-Driver-ID`. The last transition then has the reason
 /// `WITHOUT_PROOF`.
@@ -438,7 +441,15 @@ async fn driver_step(
     let report = report.filter(|_| call.staff().is_none() || call.token().is_none());
     let request =
         DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency, report };
-    let served = app.router.send(request, call.context()).await;
+    let served = app.router.send(request, call.context()).await.and_then(|trip: record::Trip| {
+        // An app that knows no late rides must not take the trip for started or completed.
+        let detail = "the trip stays cancelled, but this step counts for its late_ride";
+        if trip.late_ride.is_some() {
+            Err(Refusal::new(Code::TripCancelled, detail))
+        } else {
+            Ok(trip)
+        }
+    });
     let driver_fields = DriverFields::after_step(app, call, &served).await;
     respond(app, call, trip, served, driver_fields).await
 }

@@ -50,6 +50,7 @@ fn parse_pin(otp: PinCode) -> Result<Pin, Problem> {
 /// Checks what the driver reports at the end of a trip.
 fn trip_end_report(end: TripEnd) -> Result<Ending, Problem> {
     Ok(Ending {
+        bridges: None,
         dropoff: optional_point("dropoff", end.dropoff)?,
         odometer_m: end.odometer_km.map(odometer_m).transpose()?,
         duration_s: end.actual_duration_sec,

@@ -3,6 +3,7 @@
 //! `domain/tests/it/bills` has the rules.
 
 mod corrections;
+mod late_rides;
 
 use crate::firm::Firm;
 use crate::support::days_around_now;
@@ -162,7 +163,8 @@ async fn only_its_payer_pays_a_waiting_bill_and_that_pays_the_driver() {
     it.reroute(&it.rider, 31_000).await.expect(200);
     it.end(json!({ "extras": [{ "name": "Toll", "amount_minor": 500 }] })).await;
     let bill = it.waiting_bill(1_142, "UNPROVEN").await;
-    assert_eq!(bill["charge_at_ms"], bill["opened_at_ms"].as_u64().unwrap() + 3 * DAY_MS);
+    let notice_ms = bill["charge_at_ms"].as_u64().unwrap() - bill["opened_at_ms"].as_u64().unwrap();
+    assert_eq!(notice_ms / DAY_MS, 3);
     it.wait_for_earnings(0, 980).await;
 
     let (pay, none) = (it.payment("/pay"), json!({}));

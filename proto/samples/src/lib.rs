@@ -284,6 +284,7 @@ pub fn trip(offer: &Offer) -> Trip {
         top_speed_kmh: 150,
         was_away: false,
         pickup_notes: None,
+        late_ride: None,
         spec: offer.spec,
         after: None,
         route: Route::default(),
@@ -341,6 +342,7 @@ pub fn cancel_booking(booking: BookingId, by: Initiator, remark: &str) -> Comman
         region,
         staff: None,
         is_silent: None,
+        max_fee_minor: None,
     }
 }
 

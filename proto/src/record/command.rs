@@ -10,7 +10,9 @@ mod steps;
 pub use changes::{BookingChanges, DriverChanges, RiderChanges};
 pub use idempotency::{DRIVER_KEY_BIT, Idempotency, StoredResponse, is_driver_key};
 pub use outcome::{Entity, Outcome};
-pub use steps::{CarLocation, CodeRule, NewRoute, OfferEndCause, StepReport, TripRules, TripStep};
+pub use steps::{
+    CarLocation, CodeRule, NewRoute, OfferEndCause, Stay, StepReport, TripRules, TripStep,
+};
 
 use super::events::sink::CursorMove;
 use super::logins::{Generation, LoginsChange, Person};
@@ -156,6 +158,8 @@ commands! {
         staff: Option<String>,
         /// See [`CarLocation::is_silent`].
         is_silent: Option<bool>,
+        /// The highest fee that the rider has accepted. Needs feature level 4.
+        max_fee_minor: Option<u64>,
     } => Key::Booking(*booking);
     /// Assigns the driver who accepted, and creates the trip, in one log entry.
     Assign {
@@ -394,6 +398,8 @@ commands! {
         payment: PaymentId,
         /// The payment's intent, if it was cancelled. The attempt then needs a new one.
         cancelled: Option<String>,
+        /// A card for this payment only, in place of the saved one. Needs feature level 4.
+        card: Option<Box<Card>>,
     } => Key::Payment(*payment);
     /// Gives up the amount of an unpaid payment. Its intent must have been cancelled before.
     WriteOff {
@@ -723,6 +729,11 @@ commands! {
         from: RegionId,
         rides: DormantRides,
     } => Key::DormantRides(*rider, *from);
+    /// Begins the notice period of a bill, because its payer now knows of it.
+    /// Needs feature level 4.
+    BeginNotice {
+        payment: PaymentId,
+    } => Key::Payment(*payment);
     /// Erases a passenger from the ended rides of a rider. Needs feature level 4.
     ErasePassenger {
         booker: RiderId,

@@ -56,6 +56,8 @@ pub enum RowKind {
     Withhold,
     /// Held earnings have fallen with their bill. Needs feature level 4.
     Reduction,
+    /// The fare of a ride was collected whose trip had been cancelled. Needs feature level 4.
+    LateRide,
 }
 
 impl RowKind {

@@ -216,6 +216,9 @@ pub enum Wait {
     Objected,
     /// It is a raise, which only its payer can accept. Needs feature level 4.
     Payer,
+    /// The office settles it, unless its payer learns of it. They then have this long to object, in
+    /// milliseconds. Needs feature level 4.
+    Untold { notice_ms: u32 },
 }
 
 impl PaymentState {
@@ -350,7 +353,7 @@ pub enum Standing {
     /// The driver has reported unpaid cash, or a cash ride has a fee, and the office has yet to
     /// check the bill. One such bill is no debt, but two are.
     UncheckedCash,
-    /// A raise is no debt either, but its payer is asked. Needs feature level 4.
+    /// A raise or a late ride is no debt either, but its payer is asked. Needs feature level 4.
     Raise,
 }
 
@@ -379,7 +382,7 @@ pub enum EarningKind {
     CashKept,
     /// Tax and commission of a cash ride, which the driver owes in another region instead.
     Reversed,
-    /// The driver's part of a fee that was refunded, because another region has billed the ride.
+    /// The driver's part of a fee that goes back, because the ride was driven after all.
     FeeReturned,
 }
 
@@ -600,6 +603,8 @@ pub enum AdjustmentKind {
     CashKept,
     /// A cash ride is billed in another region instead. Needs feature level 4.
     Reversal,
+    /// The fare of a late ride was collected. Needs feature level 4.
+    LateRide,
 }
 
 /// A change of a driver's money, other than by the end of a ride.

@@ -79,6 +79,8 @@ reasons! {
         Moved => "MOVED",
         /// The rider was erased.
         Erased => "ERASED",
+        /// An earlier car of this ride has the rider after all. Needs feature level 4.
+        InEarlierCar => "IN_EARLIER_CAR",
     }
 }
 

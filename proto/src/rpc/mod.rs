@@ -32,7 +32,7 @@ use crate::record::logins::{Logins, Person};
 use crate::record::matching::explain::Explanation;
 use crate::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use crate::record::notifications::RecipientDetails;
-use crate::record::payments::{Accounts, CashReceiver, DayTotal, PastAdjustment, Refunds};
+use crate::record::payments::{Accounts, Card, CashReceiver, DayTotal, PastAdjustment, Refunds};
 use crate::record::people::notes::Notes;
 use crate::record::people::party::Party;
 use crate::record::people::search::{FoundPeople, SearchText};
@@ -218,6 +218,8 @@ Actors(ActorRequest) {
         /// The member of staff who sends the request. `None` for other callers.
         staff: Option<String>,
         idempotency: Option<Idempotency>,
+        /// The highest fee that the rider has accepted. Needs feature level 4.
+        max_fee_minor: Option<u64>,
     } -> Booking, |request| Route::Slot(request.booking.slot());
     /// Replaces a booking that has found no driver. The response is the new booking.
     SearchAgain {
@@ -560,6 +562,8 @@ Actors(ActorRequest) {
         idempotency: Option<Idempotency>,
         /// Where the bank's page sends the payer's browser afterwards.
         return_url: Option<String>,
+        /// A card for this payment only, in place of the saved one. Needs feature level 4.
+        card: Option<Box<Card>>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
     /// Queries the payment provider for the state of a payment.
     LookUpPayment {

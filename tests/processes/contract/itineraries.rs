@@ -43,6 +43,9 @@ impl Contract {
             self.assert_refused(&pause, code, |a| a.driver(&driver).json(&json!({ "stop": stop })))
                 .await;
         }
+        let mut free = route(at, 1);
+        free["max_fare_minor"] = json!(0);
+        self.assert_refused(&what, "PRICE_NOT_ACCEPTED", |a| a.rider(&rider).json(&free)).await;
         for version in 1..10 {
             self.cluster
                 .request(1, &what)

@@ -29,7 +29,7 @@ impl Contract {
         self.assert_refused("GET /v1/track/stream", "NO_SUCH_PATH", |request| request).await;
         self.assert_refused("GET /v1/track", "NO_SUCH_PATH", |request| request).await;
         self.assert_refused("GET /v1/payment-link", "NO_SUCH_PATH", |request| request).await;
-        for action in ["pay", "look-up", "objection"] {
+        for action in ["pay", "checkout", "look-up", "objection"] {
             let what = format!("POST /v1/payment-link/{action}");
             self.assert_refused(&what, "NO_SUCH_PATH", |request| request).await;
         }

@@ -59,7 +59,7 @@ async function confirmAtBank(stage, rider, dee) {
 
 /**
  * Staff triple a price. The payer objects through their link, the office settles for 5.00, and the payer pays
- * there.
+ * there with another card, which is not saved.
  */
 async function objectByLink(stage, page, ada, dee) {
     const body = {
@@ -102,8 +102,12 @@ async function objectByLink(stage, page, ada, dee) {
 
     await page.reload();
     await page.see('reduced from');
-    for (const label of ['Pay by card', 'Approve the charge']) await page.click(label);
+    await page.audit('pay-failed');
+    await page.click('Use another card');
+    await page.fill('Card number', '4242 4242 4242 4242');
+    await page.click('Save card');
     await page.see('This bill is paid');
+    assert.equal((await stage.api('GET', `/v1/riders/${ada.id}`)).card.last4, '3184');
     await page.screenshot('pay-paid');
     return [500];
 }

@@ -56,7 +56,10 @@ await scenario({}, async (stage) => {
     await rider.see('On your way');
     await rider.click('Route');
     await choosePlace(rider, 'Destination', hospital);
-    await rider.click('Save the route');
+    await rider.click('See prices');
+    await rider.see('The whole ride then costs about');
+    await rider.audit('ride-new-price');
+    await rider.click('Confirm');
     await driver.see(hospital.name);
     await driver.audit('drive-stop');
     await drive(cafe);

@@ -1,7 +1,7 @@
 // Phones lose their network. An SOS that is pressed meanwhile arrives afterwards, also across a reload, and a
 // driver is told of the time without positions. A whole ride without a network costs what the phone has
-// shown, and one that the office ends after a dead zone is billed by its whole way. The service worker shows
-// a push.
+// shown, and one that the office ends after a dead zone is billed by its whole way. A ride that its rider
+// cancels in a dead zone gets its bill. The service worker shows a push.
 
 import assert from 'node:assert/strict';
 import { METRES_PER_DEGREE } from '../../geo.js';
@@ -122,6 +122,37 @@ async function rideOffline(stage, driver, { token }) {
     });
 }
 
+/** The rider cancels in the car, whose Start waits for the network. The driver then collects no cash. */
+async function cancelInDeadZone(stage, driver, rider, dee, { token }) {
+    await setHidden(driver, false);
+    await driver.click('Cash received');
+    const [pickup, destination] = [fromStation(80, 40), fromStation(160, 40)];
+    await driveTo(stage, driver, dee, pickup);
+    const book = () => stage.api('POST', '/v1/bookings', { pickup, destination }, { token });
+    const { booking_id } = await eventually('the rider may book again', () => book().catch(() => null));
+    for (const label of ['Accept', 'I have arrived']) await driver.click(label);
+    await driver.see('Waiting for Ada');
+    await driver.offline(true);
+    await driver.click('Start the ride');
+    await driver.see('Drop off Ada');
+    await rider.open('/ride/');
+    if (await rider.run('return document.body.innerText.includes("Done")')) await rider.click('Done');
+    for (const label of ['Cancel', 'Yes, cancel']) await rider.click(label);
+    await rider.see('Booking cancelled');
+    for (const north_m of [120, 160]) await recordAt(driver, fromStation(north_m, 40));
+    for (const label of ['End the ride', 'Confirm', 'Not paid', 'Confirm']) await driver.click(label);
+    await driver.offline(false);
+    await driver.see(/Ride complete[^]*cancelled while you had no connection/);
+    await driver.audit('drive-late-end');
+    await rider.reload();
+    await rider.see('its driver reports that you rode');
+    await rider.audit('ride-late-bill');
+
+    const { trip_id } = await stage.api('GET', `/v1/bookings/${booking_id}`);
+    const { trip_summary, payment_status } = (await stage.api('GET', `/v1/trips/${trip_id}`)).late_ride;
+    assert.deepEqual([trip_summary.distance_km, payment_status], [0.08, 'WAITING']);
+}
+
 await scenario({ settings }, async (stage) => {
     const [ada, dee] = [await stage.rider(), await stage.driver()];
     const incidents = async () => (await stage.api('GET', '/v1/sos')).incidents;
@@ -199,6 +230,7 @@ await scenario({ settings }, async (stage) => {
     await rideOffline(stage, driver, ada);
     await rider.see('Paid in cash');
     await endAfterDeadZone(stage, driver, dee, ada);
+    await cancelInDeadZone(stage, driver, rider, dee, ada);
 
     async function requestsToListener(page) {
         await page.check();

@@ -66,11 +66,15 @@ await scenario({}, async (stage) => {
     await second.audit('drive-not-started');
     await desk.see('has left the pickup without Start', '.job.late');
 
-    // The first driver was in a dead zone, and has driven somebody.
-    const late = stage.api('POST', `/v1/trips/${trip_id}/end`, {}, { token: dee.token });
-    await assert.rejects(late, /TRIP_CANCELLED/);
-    await desk.see(/To settle[^]*Car ABC-123 drove this ride/);
-    await desk.audit('desk-to-settle');
+    // The first driver is in a dead zone, and has taken somebody in.
+    await first.click('I have arrived');
+    await first.click('Start the ride');
+    await first.until(`Date.now() > ${Date.now() + 2_500}`);
+    await first.offline(false);
+    await first.see(/Drop off Ada[^]*cancelled while you had no connection/);
+    await first.audit('drive-late-ride');
+    await desk.see(/Waiting for the driver[^]*Car ABC-123 took this ride/);
+    await desk.audit('desk-late-ride');
 
     for (const label of ['SOS', 'Alert silently', 'Close']) await rider.click(label);
     await desk.see('Do not tell the driver', '.job.emergency');

@@ -6,16 +6,58 @@
 //! | arrive, pause, resume, end | the step before it | the driver could have sent it then. Paid waiting still begins when `arrive` is stored |
 //! | start, reach a stop | also the car's last live position | a phone that sent positions could have sent the step |
 //! | any other | its arrival | it earns a fee, or needs a wait that the cluster has watched |
+//!
+//! A driver can also press Start late. If they do so away from an exact pickup at which the car has
+//! stood, the ride counts from its [`Departure`]. The way in between is a gap of the trail.
 
-use super::Stamp;
+use super::{Stamp, pickup};
 use crate::pricing::{measure, meter};
 use proto::WallMs;
 use proto::record::Trip;
-use proto::record::command::{CarLocation, StepReport, TripStep};
+use proto::record::command::{CarLocation, Stay, StepReport, TripStep};
+use proto::record::rides::trail::{LivePosition, TrailPoint};
 
 /// A younger step counts from its arrival, in milliseconds. So a plain ride needs no lookup of its
 /// car.
-const AGE_MIN_MS: u32 = 2_000;
+pub(super) const AGE_MIN_MS: u32 = 2_000;
+/// The way before a late Start counts as if driven at this speed at least, in km/h of the straight
+/// line, and after a jam of this many milliseconds. Nobody has watched that time, and the driver may
+/// have remembered the button long after the ride.
+const SPEED_MIN_KMH: u64 = 10;
+const JAM_MAX_MS: u64 = 120_000;
+
+/// How a ride began whose Start was pressed away from the pickup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Departure {
+    /// When the car stood at the pickup.
+    pub(super) stay: Stay,
+    /// From when the ride counts.
+    pub(super) at: WallMs,
+    /// Where and when Start was pressed.
+    pressed: TrailPoint,
+}
+
+/// Returns the departure of a trip whose Start would otherwise count from `taken_at`. `None` for a
+/// punctual Start.
+pub(super) fn departure(
+    trip: &Trip,
+    car: CarLocation,
+    taken_at: WallMs,
+    now: WallMs,
+) -> Option<Departure> {
+    // The car's position of now says nothing about a step that has waited for the network.
+    let point = car.report.and_then(|it| it.point).or(car.at.filter(|_| taken_at == now))?;
+    // The leader's memory is more exact, but only the log survives a failover.
+    let stay = car.stay.or(trip.notes().stood_at.map(|at| Stay { since: at, until: at }))?;
+    if trip.live.unseen.is_none() || !pickup::has_left(trip, point) {
+        return None;
+    }
+    let slowest_ms = meter::distance_mm(trip.pickup.point, point) * 36 / (10 * SPEED_MIN_KMH);
+    let at = stay.until.max(WallMs(taken_at.0.saturating_sub(slowest_ms + JAM_MAX_MS)));
+    let pressed_at = car.report.map_or(now, |report| claimed_at(trip, report, now));
+    let pressed = TrailPoint { point, recorded_at: pressed_at, accuracy_m: 0 };
+    (at < pressed_at).then_some(Departure { stay, at, pressed })
+}
 
 /// Returns true if a step is late, and counts only from the car's last live position.
 pub fn needs_last_position(step: &TripStep, report: Option<StepReport>) -> bool {
@@ -58,6 +100,18 @@ pub(super) fn begin_meters(trip: &mut Trip, report: StepReport, now: WallMs) {
     let pressed_at = claimed_at(trip, report, now);
     meter::begin_at(&mut trip.meter, point, pressed_at);
     meter::begin_at(&mut trip.live, point, pressed_at);
+}
+
+/// Lets both meters begin at the pickup, and gives them the place of a late Start.
+pub(super) fn begin_meters_at_pickup(trip: &mut Trip, departure: Departure) {
+    let Departure { at, pressed, .. } = departure;
+    let setup = measure::setup_from(trip, at);
+    meter::begin_at(&mut trip.meter, setup.pickup, at);
+    meter::begin_at(&mut trip.live, setup.pickup, at);
+    // An app may yet upload earlier points, so this one waits in the reorder buffer.
+    meter::add(&mut trip.meter, pressed, setup);
+    let seen = LivePosition { fix: pressed, pinged_at: pressed.recorded_at };
+    meter::add_live(&mut trip.live, seen, setup);
 }
 
 /// Empties the reorder buffer of a trip that has just ended, without the positions from after the

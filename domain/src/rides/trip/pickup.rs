@@ -10,12 +10,14 @@
 //! | the driver is [overdue](is_overdue) | the rider may cancel without a fee, or ask for another car |
 //! | the car has [reached](reached_at) the pickup | it is never replaced automatically |
 //! | a ride loses a car that [may have its rider](may_have_rider) | the next car earns no fee for a no-show or a cancellation |
-//! | a driver's steps arrive after the cancellation | the desk sees a ride [to settle](is_late_report) |
+//! | the car [leaves](has_left) without a Start | a later Start counts from the end of its [stay](PickupWatch::stay) |
+//! | a driver's steps arrive after the cancellation | they make a [late ride](super::late_ride) |
 //! | a rider calls for help | the emergency names their [lost cars](remember_lost) too |
 
 use crate::geo::distance_m;
 use crate::pricing::fare::DRIVER_LATE_MS;
-use proto::record::command::{StepReport, TripStep};
+use crate::replay::Rules;
+use proto::record::command::{Stay, StepReport, TripStep};
 use proto::record::events::event::EventKind;
 use proto::record::positions::is_coarse;
 use proto::record::rides::trip::{PickupNotes, PickupObservation, Transition};
@@ -25,6 +27,8 @@ use proto::{MonoMs, Point, WallMs};
 
 /// A car within this distance is at the pickup, in metres.
 pub const AT_PICKUP_M: u32 = 100;
+/// A car beyond this distance has left the pickup, in metres. A nearer one may only be parked.
+const LEFT_PICKUP_M: u32 = 300;
 /// How long a trip that has ended still belongs to its rider's emergency, in milliseconds.
 pub const RECENT_TRIP_MS: u64 = 30 * 60 * 1_000;
 /// Maximum number of lost trips in a rider's record. One ride can have six cars.
@@ -46,6 +50,11 @@ pub const fn is_before_start(trip: &Trip) -> bool {
 /// Returns true if a car is at the pickup of a trip.
 pub fn is_at(trip: &Trip, car: Point) -> bool {
     distance_m(car, trip.pickup.point) <= AT_PICKUP_M
+}
+
+/// Returns true if a car is well away from the pickup. At a guessed pin, nobody knows that.
+pub fn has_left(trip: &Trip, car: Point) -> bool {
+    !trip.pickup.is_approximate && distance_m(car, trip.pickup.point) > LEFT_PICKUP_M
 }
 
 /// Returns when the car reached the pickup, by its driver's word or by its position.
@@ -74,11 +83,13 @@ pub fn is_late_report(trip: &Trip, step: &TripStep, report: Option<StepReport>) 
     let is_late_start = matches!(step, TripStep::Start { .. })
         && super::backdating::needs_last_position(step, report);
     let is_end = matches!(step, TripStep::End(_) | TripStep::HandOver(..));
-    // A driver who has cancelled the trip themselves knew of that.
+    was_taken_from_driver(trip) && (is_late_start || is_end)
+}
+
+/// Returns true if a trip is cancelled, and its driver may not know of that.
+pub fn was_taken_from_driver(trip: &Trip) -> bool {
     let is_own = |last: &Transition| last.by == Initiator::Driver && last.staff.is_none();
-    trip.state == TripState::Cancelled
-        && !trip.transitions.last().is_some_and(is_own)
-        && (is_late_start || is_end)
+    trip.state == TripState::Cancelled && !trip.transitions.last().is_some_and(is_own)
 }
 
 /// Changes the notes of a trip.
@@ -88,9 +99,16 @@ pub fn edit_notes(trip: &mut Trip, change: impl FnOnce(&mut PickupNotes)) {
     trip.pickup_notes = Some(notes).filter(|notes| *notes != PickupNotes::default());
 }
 
-/// Stores an observation, unless the driver has taken a step since it was made.
-pub fn note(trip: &mut Trip, seen: PickupObservation, at: WallMs, events: &mut Vec<EventKind>) {
-    if trip.state != TripState::Assigned {
+/// Stores an observation, unless a step of the driver has made it obsolete.
+pub(crate) fn note(
+    trip: &mut Trip,
+    seen: PickupObservation,
+    at: WallMs,
+    rules: Rules,
+    events: &mut Vec<EventKind>,
+) {
+    let is_departure = trip.state == TripState::Arrived && seen == PickupObservation::CarStood;
+    if trip.state != TripState::Assigned && !(is_departure && rules.fills_in_by_road) {
         return;
     }
     edit_notes(trip, |notes| match seen {
@@ -114,11 +132,15 @@ pub fn remember_lost(rider: &mut Rider, trip: &Trip, at: WallMs) {
     rider.lost_trips = Some(lost).filter(|lost| !lost.is_empty());
 }
 
-/// What the leader remembers of a car on its way to the pickup. It is in memory only.
+/// What the leader remembers of a car before the Start. It is in memory only.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PickupWatch {
-    /// The result of the last lookup, if the car was at the pickup.
-    at_pickup: Option<Point>,
+    /// The result of the last lookup, if it was exact.
+    pub position: Option<Point>,
+    /// The last time in which the car stood at the pickup.
+    pub stay: Option<Stay>,
+    /// Whether the last lookup belongs to that stay.
+    is_staying: bool,
     /// When the car was first found standing there.
     stood_at: Option<MonoMs>,
     /// Since when lookups have found no position.
@@ -137,16 +159,27 @@ impl PickupWatch {
     ) -> Option<PickupObservation> {
         self.missing_since = car.is_none().then(|| self.missing_since.unwrap_or(now));
         let is_silent = self.missing_since.is_some_and(|at| now.since(at) >= SILENCE_CONFIRMED_MS);
-        let at_pickup = car
-            .filter(|car| !is_coarse(car.accuracy_m))
-            .map(|car| car.point)
-            .filter(|car| is_at(trip, *car));
-        if self.at_pickup.zip(at_pickup).is_some_and(|(a, b)| distance_m(a, b) <= STANDING_M) {
+        let position = car.filter(|car| !is_coarse(car.accuracy_m)).map(|car| car.point);
+        let [before, at_pickup] = [std::mem::replace(&mut self.position, position), position]
+            .map(|car| car.filter(|car| is_at(trip, *car)));
+        let is_standing =
+            before.zip(at_pickup).is_some_and(|(a, b)| distance_m(a, b) <= STANDING_M);
+        if is_standing {
             self.stood_at.get_or_insert(now);
         }
-        self.at_pickup = at_pickup;
+        // After Arrive, one lookup is enough to believe the driver.
+        let has_arrived = trip.state == TripState::Arrived;
+        let goes_on = self.stay.filter(|_| self.is_staying);
+        self.is_staying = at_pickup.is_some() && (self.is_staying || is_standing || has_arrived);
+        if let Some(until) = car.filter(|_| self.is_staying).map(|car| car.pinged_at.min(wall)) {
+            self.stay = Some(Stay { since: goes_on.map_or(until, |stay| stay.since), until });
+        }
 
         let notes = trip.notes();
+        if has_arrived {
+            let has_left = self.stay.is_some() && position.is_some_and(|car| has_left(trip, car));
+            return (has_left && notes.stood_at.is_none()).then_some(PickupObservation::CarStood);
+        }
         // Most drivers press Arrive in time, which says the same without a further log entry.
         let has_missed_arrive = |stood_at| {
             let is_due = wall >= trip.spec.pickup_by && now.since(stood_at) >= ARRIVE_TIMEOUT_MS;

@@ -47,6 +47,11 @@ pub(super) fn change(
     Ok(())
 }
 
+/// Returns what a ride would be quoted after its rider's change, in minor units.
+pub fn price_after(mut trip: Trip, new: &NewRoute, at: WallMs) -> Result<u64, Code> {
+    change(&mut trip, new, Initiator::Rider, at).map(|()| trip.quote.total_minor)
+}
+
 /// Marks stop `number`, from 1, as reached, and the ones before it as skipped.
 pub(super) fn reach(
     trip: &mut Trip,

@@ -18,6 +18,7 @@
 use super::StepInitiator;
 use crate::geo;
 use crate::pricing::meter;
+use proto::record::command::Stay;
 use proto::record::positions::is_coarse;
 use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Initiator, Place, Trip, TripState};
@@ -75,7 +76,17 @@ pub fn is_past_free_time(trip: &Trip, at: WallMs) -> bool {
 pub(super) fn charged_ms(trip: &Trip, initiator: StepInitiator, at: WallMs) -> Option<u32> {
     let (place, since) = place(trip).filter(|_| is_past_free_time(trip, at))?;
     check_place(trip, place, initiator).ok()?;
-    let waited_ms = u32::try_from(waited_ms(trip, place, since, initiator, at)).unwrap_or(u32::MAX);
+    beyond_free_time_ms(trip, waited_ms(trip, place, since, initiator, at))
+}
+
+/// Returns the same for a car that has left the pickup without a Start.
+pub(super) fn charged_for_stay_ms(trip: &Trip, stay: Stay) -> Option<u32> {
+    let (_, since) = place(trip).filter(|_| is_past_free_time(trip, stay.until))?;
+    beyond_free_time_ms(trip, stay.until.since(since.max(stay.since)))
+}
+
+fn beyond_free_time_ms(trip: &Trip, waited_ms: u64) -> Option<u32> {
+    let waited_ms = u32::try_from(waited_ms).unwrap_or(u32::MAX);
     let charged_ms = waited_ms.saturating_sub(trip.quote.tariff.wait_free_ms);
     Some(charged_ms.min(CHARGED_MAX_MS)).filter(|ms| *ms > 0)
 }

@@ -126,15 +126,6 @@ fn a_toll_may_cost_more_than_the_ride() {
 }
 
 #[test]
-fn a_late_start_costs_the_rest_of_the_ride() {
-    let mut world = World::assigned(booked(Desk, Metered, 5_000));
-    world.drive(900);
-    world.start();
-    world.drive_in(5_000, 152);
-    assert_eq!((world.end(), world.billed_m()), (AtOnce(875), 4_100));
-}
-
-#[test]
 fn a_ride_whose_phone_dies_costs_its_quote_after_notice() {
     // The desk ends the ride, or the driver does at home, before or after their phone has sent a
     // position from there.

@@ -55,8 +55,10 @@ fn each_objection_adds_its_reason() {
 #[test]
 fn the_first_decision_about_a_waiting_bill_wins() {
     let payment = PaymentId::of(samples::trip_id(1));
-    let (payer, timer) =
-        (Command::PayAgain { payment, cancelled: None }, Command::ChargeAfterNotice { payment });
+    let (payer, timer) = (
+        Command::PayAgain { payment, cancelled: None, card: None },
+        Command::ChargeAfterNotice { payment },
+    );
     let objection = Command::ObjectToBill { payment, reason: None };
     let [half, nothing] = [1_498, 0].map(|minor| Command::SettleBill {
         payment,
@@ -76,6 +78,7 @@ fn the_first_decision_about_a_waiting_bill_wins() {
         for method in [Method::Card, Method::Wallet] {
             let mut world = ride(method, 15_000);
             assert_eq!(world.end(), AfterNotice(2_996));
+            world.tell();
             world.skip(3 * DAY_S);
             for &decision in decisions {
                 let _may_be_late = world.apply(decision.clone());
@@ -96,7 +99,9 @@ fn the_office_reduces_unpaid_cash_without_charging_a_card() {
         [Err(Code::SettlementTooLarge), Ok(())]
     );
     assert_eq!((world.paid_after_three_days(), world.earnings()), (0, (0, vec![1_120])));
-    world.apply(Command::PayAgain { payment: world.payment_id(), cancelled: None }).unwrap();
+    world
+        .apply(Command::PayAgain { payment: world.payment_id(), cancelled: None, card: None })
+        .unwrap();
     assert_eq!((world.paid_after_three_days(), world.earnings()), (1_498, (1_120, vec![])));
 }
 

@@ -2,25 +2,30 @@
 
 use crate::script::stored::apply_checked;
 use crate::wallets::ada;
+use domain::geo::{Drive, straight_drive};
 use domain::machine::{Machine, system};
 use domain::payments::{payment, wallet};
-use domain::pricing::fare;
-use domain::rides::trip;
+use domain::pricing::{fare, unseen};
+use domain::rides::trip::pickup::PickupWatch;
+use domain::rides::trip::{self, pickup};
 use domain::seeded_bugs::SeededBugs;
-use proto::machine::StateMachine;
+use proto::machine::{Level, StateMachine};
 use proto::record::command::{BookingChanges, Command, NewRoute, Outcome, StepReport, TripStep};
-use proto::record::payments::{Charge, Method, PaymentState, Signature, Wait};
+use proto::record::payments::{Charge, EarningKind, Method, PaymentState, Signature, Unpaid, Wait};
 use proto::record::pricing::fare::{Bill, Extra, ONE_BP, Quote, Tariff};
 use proto::record::rides::itinerary::SharingMode;
-use proto::record::rides::trail::{LivePosition, TrailPoint};
+use proto::record::rides::trail::{Bridge, Gap, LivePosition, TrailPoint};
 use proto::record::rides::trip::Ending;
 use proto::record::wallet::WalletChange;
 use proto::record::{Driver, Initiator, Key, Payment, Place, Rider, Trip};
+use proto::rpc::LastPosition;
 use proto::units::METRES_PER_DEGREE;
-use proto::{Code, PaymentId, Point, WallMs, codec};
+use proto::{Code, MonoMs, PaymentId, Point, WallMs, codec};
+use roads::Roads;
 use samples::{booking_id, dee, nth_offer, trip_id};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 const FUNDS_MINOR: u64 = 10_000_000;
 /// The speed that quotes expect, in metres a second.
@@ -112,6 +117,18 @@ pub(super) struct World {
     /// Whether the phone sends nothing but the steps, without positions.
     pub(super) is_silent: bool,
     archive: BTreeMap<PaymentId, Payment>,
+    /// How long the next steps have waited for the network.
+    pub(super) age_s: u32,
+    /// The feature level of the commands, unless it is today's.
+    pub(super) level: Option<Level>,
+    /// Without any, each road is a straight line with this many percent more.
+    pub(super) roads: Option<Rc<Roads>>,
+    pub(super) detour_pct: u32,
+    /// How far from its pickup the car accepts the next ride, unless that is the sample's distance.
+    pub(super) offer_m: u32,
+    /// What the leader remembers, and the time of its last lookup.
+    watch: PickupWatch,
+    watched_ms: u64,
 }
 
 impl World {
@@ -152,8 +169,8 @@ impl World {
     pub(super) fn apply(&mut self, command: Command) -> Outcome {
         self.now_ms += 1;
         let (at, is_position) = (WallMs(self.now_ms), matches!(command, Command::Sighted { .. }));
-        let applied = if is_position {
-            self.machine.apply(at, proto::machine::Level::KNOWN, &system(command))
+        let applied = if is_position || self.level.is_some() {
+            self.machine.apply(at, self.level.unwrap_or(Level::KNOWN), &system(command))
         } else {
             apply_checked(&mut self.machine, at, &system(command))
         };
@@ -169,7 +186,7 @@ impl World {
         codec::decode(&applied.outcome).unwrap()
     }
 
-    fn read<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+    pub(super) fn read<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
         self.machine.read(&key.to_bytes()).map(|value| codec::decode(&value).unwrap())
     }
 
@@ -213,6 +230,7 @@ impl World {
     pub(super) fn book(&mut self, booking: Booked) -> Result<(), Code> {
         let mut quote = fare::quote(fixed(0), ONE_BP, booking.distance_m, booking.duration_s);
         let mut offer = nth_offer(self.ride + 1);
+        offer.distance_m = offer.distance_m.max(self.offer_m);
         match booking.price {
             Price::Metered => {}
             Price::Surge => quote.surge_bp = 2 * ONE_BP,
@@ -237,7 +255,7 @@ impl World {
             }
             self.apply(command).unwrap();
         }
-        (self.car_m, self.driven_m) = (0, 0);
+        (self.car_m, self.driven_m, self.watch) = (0, 0, PickupWatch::default());
         self.locate(booking.ends[0]);
         Ok(())
     }
@@ -246,18 +264,41 @@ impl World {
         self.fix.filter(|_| !self.is_silent).map(|fix| fix.point)
     }
 
-    pub(super) fn step(&mut self, sender: By, step: TripStep) -> Result<(), Code> {
+    pub(super) fn step(&mut self, sender: By, mut step: TripStep) -> Result<(), Code> {
+        let report = StepReport { age_ms: self.age_s * 1_000, point: self.position() };
+        if let TripStep::End(ending) = &mut step {
+            ending.bridges = self.bridges(ending, report).filter(|_| self.level.is_none());
+        }
         let mut command = samples::step_trip(trip_id(self.ride), dee(), step);
-        if let Command::StepTrip { by, rider, staff, car, .. } = &mut command {
+        if let Command::StepTrip { by, rider, staff, car, step, rebook, .. } = &mut command {
+            car.stay = self.watch.stay;
+            *rebook = (*step == TripStep::AnotherCar).then(|| booking_id(self.ride + 100));
             match sender {
                 By::Rider | By::DeskAsRider => (*by, *rider) = (Initiator::Rider, Some(ada())),
                 By::Desk => *by = Initiator::System,
-                By::Driver => car.report = Some(StepReport { age_ms: 0, point: self.position() }),
+                By::Driver => car.report = Some(report),
             }
             *staff = matches!(sender, By::Desk | By::DeskAsRider).then(|| "dispatcher".to_owned());
             car.at = self.position();
         }
         self.apply(command).map(drop)
+    }
+
+    /// Looks up the roads across the gaps, as the proposer of an End does.
+    fn bridges(&self, ending: &Ending, report: StepReport) -> Option<Vec<Bridge>> {
+        let trip = self.trip();
+        let stamp = trip::Stamp { at: WallMs(self.now_ms), region: trip.region };
+        let bridge = |gap: Gap| {
+            let [from, to] = gap.ends;
+            let route = self.roads.as_ref().and_then(|it| it.route_between_cars(from, to).ok());
+            let pct = if self.roads.is_some() { 130 } else { 100 + self.detour_pct };
+            let guess = straight_drive(from, to, 600, pct);
+            let road =
+                route.map(|it| Drive { ms: it.duration_ms(), road_m: it.whole_m(), ..guess });
+            unseen::bridge(gap, road.unwrap_or(guess), guess)
+        };
+        let gaps = trip::gaps_at_end(&trip, ending, Some(report), stamp);
+        Some(gaps.into_iter().map(bridge).collect()).filter(|all: &Vec<_>| !all.is_empty())
     }
 
     pub(super) fn start(&mut self) {
@@ -299,7 +340,29 @@ impl World {
         if let Some(fix) = self.fix.filter(|_| !self.is_silent) {
             let seen = LivePosition { fix, pinged_at: WallMs(self.now_ms) };
             self.apply(Command::Sighted { seen: vec![(trip_id(self.ride), seen)] }).unwrap();
+            self.look_up(seen);
         }
+    }
+
+    /// Lets the leader watch the pickup, at most every five seconds.
+    fn look_up(&mut self, LivePosition { fix, pinged_at }: LivePosition) {
+        if self.now_ms < self.watched_ms + 5_000 {
+            return;
+        }
+        self.watched_ms = self.now_ms;
+        let Some(trip) = Some(self.trip()).filter(pickup::is_before_start) else { return };
+        let TrailPoint { point, recorded_at: at, accuracy_m } = fix;
+        let car = LastPosition { driver: dee(), point, at, pinged_at, accuracy_m, course: None };
+        if let Some(observation) =
+            self.watch.observe(&trip, Some(car), MonoMs(self.now_ms), pinged_at)
+        {
+            self.apply(Command::NotePickup { trip: trip.id, observation }).unwrap();
+        }
+    }
+
+    /// Lets another node lead, which remembers nothing.
+    pub(super) fn fail_over(&mut self) {
+        self.watch = PickupWatch::default();
     }
 
     /// Lets time pass in which nothing is sent.
@@ -359,7 +422,7 @@ impl World {
             return Some(Collected::AtOnce(total_minor));
         };
         Some(match wait {
-            Wait::Notice { .. } => Collected::AfterNotice(total_minor),
+            Wait::Notice { .. } | Wait::Untold { .. } => Collected::AfterNotice(total_minor),
             Wait::Office | Wait::Objected | Wait::Payer => Collected::ByOffice(total_minor),
         })
     }
@@ -379,13 +442,30 @@ impl World {
         }
         let earnings = self.rider().earnings;
         for &earning in earnings.iter().rev().chain(&earnings) {
-            self.apply(Command::ApplyEarning { earning }).unwrap();
+            // The outbox returns a fee itself, which `node/tests` check.
+            if earning.kind != Some(EarningKind::FeeReturned) {
+                self.apply(Command::ApplyEarning { earning }).unwrap();
+            }
             self.apply(Command::EarningSent { rider: ada(), earning }).unwrap();
+        }
+    }
+
+    /// Does what depends on time alone.
+    pub(super) fn sweep(&mut self) {
+        self.machine.sweep(WallMs(self.now_ms).into(), Level::KNOWN);
+        self.machine.check_invariants();
+    }
+
+    /// Tells the payer of their waiting bills.
+    pub(super) fn tell(&mut self) {
+        for Unpaid { payment, .. } in self.rider().unpaid {
+            self.apply(Command::BeginNotice { payment }).unwrap();
         }
     }
 
     /// Lets the notice period pass, and returns what the payer has paid in all.
     pub(super) fn paid_after_three_days(&mut self) -> u64 {
+        self.tell();
         self.skip(3 * DAY_S);
         self.do_open_work();
         self.paid_minor()

@@ -149,12 +149,12 @@ fn only_its_payer_makes_a_raise_count() {
     assert_eq!(firm.apply(settle), Err(Code::BillDecided));
     firm.does(Command::ChargeAfterNotice { payment });
     assert_eq!(firm.payment(payment).state, PaymentState::Waiting(Wait::Payer));
-    firm.does(Command::PayAgain { payment, cancelled: None });
+    firm.does(Command::PayAgain { payment, cancelled: None, card: None });
     firm.charge(payment, false);
     assert!(!has_debt(&firm.rider(), 0, firm.now));
     assert_eq!(firm.report(), [642, 42, 120, 480]);
 
-    firm.does(Command::PayAgain { payment, cancelled: None });
+    firm.does(Command::PayAgain { payment, cancelled: None, card: None });
     firm.charge(payment, true);
     assert_eq!((firm.report(), firm.owed()), ([1_249, 49, 140, 1_060], 1_060));
     let further = [(); 3].map(|()| firm.raise(100, 0).err());
@@ -167,7 +167,7 @@ fn a_raise_does_not_overdraw_a_wallet() {
     firm.take_ride(Method::Wallet, 0);
     firm.raise(super::firm::FUNDS_MINOR.try_into().unwrap(), 0).unwrap();
     let payment = PaymentId::of_raise(firm.trip_id(), 1);
-    let paid = firm.apply(Command::PayAgain { payment, cancelled: None });
+    let paid = firm.apply(Command::PayAgain { payment, cancelled: None, card: None });
     assert_eq!((paid, firm.spent()), (Err(Code::WalletTooLow), 642));
 }
 
@@ -223,7 +223,7 @@ fn a_settlement_of_level_3_gives_up_its_tax_at_the_next_correction() {
         let mut firm = Firm::at(Level::THIRD);
         let payment = declined_ride(&mut firm, 0);
         firm.settle(321, 0).unwrap();
-        firm.does(Command::PayAgain { payment, cancelled: None });
+        firm.does(Command::PayAgain { payment, cancelled: None, card: None });
         firm.charge(payment, is_paid);
         upgrade(&mut firm);
         assert_eq!(firm.report(), [321, 21, 60, 240]);

@@ -160,7 +160,9 @@ impl Run {
         let trip = self.firm.trip_id();
         match action {
             Action::Pay => {
-                self.firm.completes(Command::PayAgain { payment, cancelled: None }).ok()?;
+                self.firm
+                    .completes(Command::PayAgain { payment, cancelled: None, card: None })
+                    .ok()?;
                 let is_paid = self.rng.random_ratio(3, 4);
                 self.collect(payment, is_paid);
                 return Some(());

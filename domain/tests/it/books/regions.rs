@@ -84,7 +84,7 @@ fn no_card_is_charged_and_earnings_are_held_until_the_first_region_has_responded
         second.end(0);
         if method == Method::Cash {
             second.step(TripStep::Cash { paid: false });
-            second.does(Command::PayAgain { payment, cancelled: None });
+            second.does(Command::PayAgain { payment, cancelled: None, card: None });
         }
         second.release();
         assert_eq!(second.payment(payment).state, PaymentState::AwaitsRegion);

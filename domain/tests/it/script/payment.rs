@@ -120,9 +120,11 @@ impl Stage {
                 let result = Charge::Failed { attempt: attempt.parse().unwrap(), why };
                 Command::RecordCharge { payment: payment(name), result }
             }
-            ["pay-again", name] => Command::PayAgain { payment: payment(name), cancelled: None },
+            ["pay-again", name] => {
+                Command::PayAgain { payment: payment(name), cancelled: None, card: None }
+            }
             ["pay-again", name, cancelled] => {
-                Command::PayAgain { payment: payment(name), cancelled: some(cancelled) }
+                Command::PayAgain { payment: payment(name), cancelled: some(cancelled), card: None }
             }
             ["write-off", name, intent] => {
                 Command::WriteOff { payment: payment(name), intent: some(intent) }

@@ -36,6 +36,7 @@ use domain::payments::payment;
 use domain::policy::city::Cities;
 use domain::policy::country::Country;
 use domain::rides::fence;
+use domain::rides::trip::late_ride;
 use domain::seeded_bugs::{SeededBug, SeededBugs};
 use forwarding::router::NodeRouter;
 use futures_util::future::join_all;
@@ -187,6 +188,8 @@ struct OutgoingNotification {
     is_fallback: bool,
     /// For an SMS to a caller or passenger: their booking, and its [`Booking::sms_failed`].
     caller: Option<(BookingId, bool)>,
+    /// The bill whose notice period begins when this has arrived.
+    untold: Option<PaymentId>,
 }
 
 /// Sends the notifications that follow from the commands of this node.
@@ -284,8 +287,11 @@ impl Notifier {
         let (fallbacks, texts): (Vec<_>, Vec<_>) =
             others.into_iter().partition(|it| it.is_fallback);
         let push_then_fall_back = async {
-            let outcomes = join_all(pushes.into_iter().map(|push| self.send(index, push))).await;
-            let is_accepted = outcomes.iter().any(|outcome| matches!(outcome, Outcome::Sent(_)));
+            let outcomes = join_all(pushes.iter().map(|push| self.send(index, push))).await;
+            let is_sent = |outcome: &Outcome| matches!(outcome, Outcome::Sent(_));
+            let is_accepted = outcomes.iter().any(is_sent);
+            let mut sent = pushes.iter().zip(&outcomes).filter(|(_, outcome)| is_sent(outcome));
+            self.begin_notice(sent.find_map(|(push, _)| push.untold)).await;
             if !is_accepted && outcomes.contains(&Outcome::Late) {
                 return; // an SMS would be as outdated
             }
@@ -308,10 +314,21 @@ impl Notifier {
         if sms.caller.is_some_and(|(_, had_failed)| had_failed != has_failed) {
             self.set_sms_failed(sms, has_failed).await;
         }
-        if let Outcome::Sent(sent) = outcome
-            && self.is_undelivered(sms, sent).await
-        {
+        let Outcome::Sent(sent) = outcome else { return };
+        if self.is_undelivered(sms, sent).await {
             self.set_sms_failed(sms, true).await;
+        } else {
+            self.begin_notice(sms.untold).await;
+        }
+    }
+
+    /// Begins the notice period of a bill whose payer has got a message. If that fails, the bill
+    /// stays the office's.
+    async fn begin_notice(&self, untold: Option<PaymentId>) {
+        let Some(payment) = untold else { return };
+        let command = Box::new(Command::BeginNotice { payment });
+        if let Err(refusal) = self.request(Submit { command, idempotency: None }).await {
+            tracing::debug!(%payment, error = %refusal, "failed to begin a notice period");
         }
     }
 
@@ -413,6 +430,8 @@ impl Notifier {
             drafts.retain(|draft| draft.message != Message::Lost);
         }
         let sender = Sender::of(book.cities(), scope, city);
+        let is_untold =
+            matches!(&records, Records::Payment(both) if payment::notice_ms(&both.1).is_some());
         let mut known = BTreeMap::new();
         let mut all = Vec::new();
         let booking = self.booking_of_sms(&records, &drafts).await?;
@@ -425,7 +444,7 @@ impl Notifier {
                 let office = city.and_then(|city| book.cities().seller(city)?.phone.clone());
                 draft.values.extend(office.map(|number| ("office", number)));
             }
-            draft.values.extend(deadline(book.cities(), &records));
+            draft.values.extend(deadline(book.cities(), &records, at));
             if draft.medium == Medium::Mail {
                 draft.values.extend(sale_details(book.cities(), city, records.ride_at()));
             }
@@ -449,6 +468,8 @@ impl Notifier {
             {
                 for addressed in &mut all[first..] {
                     self.append_payment_link(addressed, payment);
+                    addressed.untold =
+                        (message == Message::BillWaiting && is_untold).then_some(payment);
                 }
             }
         }
@@ -510,7 +531,7 @@ impl Notifier {
                 let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
                 let paid = self.request(request).await?.pop().ok_or(Code::PaymentNotFound)?;
                 let trip = self.request(GetTrip { trip: payment.trip() }).await?;
-                Records::Payment(Box::new((trip, paid.payment)))
+                Records::Payment(Box::new((late_ride::paid_by(trip, payment), paid.payment)))
             }
         })
     }
@@ -604,11 +625,16 @@ fn booking_time(cities: &Cities, records: &Records) -> Option<(&'static str, Str
     Some(("time", cities.country(city).time(at.datetime())))
 }
 
-/// Returns the local date and time at which a waiting bill is charged.
-fn deadline(cities: &Cities, records: &Records) -> Option<(&'static str, String)> {
+/// Returns the local date and time at which a waiting bill is charged. If this message is what
+/// begins the notice period, that is the earliest time, counted from its event.
+fn deadline(cities: &Cities, records: &Records, at: WallMs) -> Option<(&'static str, String)> {
     let Records::Payment(both) = records else { return None };
     let (_, waiting) = &**both;
-    Some(("deadline", date_and_time(cities, waiting.city, payment::deadline(waiting)?)?))
+    let earliest = payment::notice_ms(waiting).map(|ms| at.plus_ms(ms.into()));
+    Some((
+        "deadline",
+        date_and_time(cities, waiting.city, earliest.or(payment::deadline(waiting))?)?,
+    ))
 }
 
 fn local_time(cities: &Cities, city: CityId, at: WallMs) -> Option<ZonedDateTime> {
@@ -684,7 +710,15 @@ fn render_for_recipients(
             ..Notification::new(recipient, budget, &language, text.clone(), valid_until)
         };
         let is_fallback = if_away && medium == Medium::Sms;
-        Some(OutgoingNotification { party, service, key, notification, is_fallback, caller: None })
+        Some(OutgoingNotification {
+            party,
+            service,
+            key,
+            notification,
+            is_fallback,
+            caller: None,
+            untold: None,
+        })
     };
     recipients.into_iter().enumerate().filter_map(addressed).collect()
 }

@@ -95,7 +95,7 @@ impl Receipts {
         if !notifier.channels.has_for_any(Service::Mail) {
             return Err(SinkError::Failed("[channels] has no mail server now".to_owned()));
         }
-        for OutgoingNotification { key, notification, .. } in
+        for OutgoingNotification { key, notification, untold, .. } in
             notifier.mails(event).await.map_err(read_error)?
         {
             if !self.serves(notification.tenant.as_ref()) {
@@ -114,6 +114,7 @@ impl Receipts {
                     return Err(self.waiting.lock().classify(event, recipient, smtp_error, now));
                 }
             }
+            notifier.begin_notice(untold).await;
         }
         Ok(())
     }

@@ -7,15 +7,15 @@
 use super::RegionService;
 use super::replication::{ReplicationError, log_transition};
 use super::sealed::{BILLS_PER_REQUEST_MAX, BillAnswer, BillQuestion, Copies};
-use actors::inspect;
+use actors::{inspect, return_fee};
 use domain::payments::{payment, wallet};
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
-use proto::record::payments::{Debit, Earning, EarningKind, PaymentState, SharedBill};
+use proto::record::payments::{Debit, PaymentState, SharedBill};
 use proto::record::rides::trip::{Earned, Ended};
 use proto::record::{Payment, Reason, Rider, Trip, TripState};
-use proto::rpc::{GetPayments, GetTrip, RefundPayment, SettleBill, SettleTrip};
+use proto::rpc::{GetPayments, GetTrip, SettleBill, SettleTrip};
 use proto::{PaymentId, RegionId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -134,6 +134,34 @@ impl RegionService {
         }
     }
 
+    /// Says whose bill stands for a trip that began here, and is over.
+    async fn answer_claim(
+        &self,
+        trip: &Trip,
+        claimed: Ended,
+        from: RegionId,
+    ) -> Result<BillAnswer, Refusal> {
+        if trip.late_ride.is_some() && claimed.state == TripState::Completed {
+            let late = PaymentId::of_late_ride(trip.id);
+            let read = GetPayments { slot: late.slot(), payments: vec![late] };
+            let found = self.router.send(read, self.context()).await.result?.pop();
+            let state = found.map(|it| it.payment.state);
+            if state == Some(PaymentState::Paid) {
+                return Ok(BillAnswer::BilledIn(Some(trip.region)));
+            }
+            if state.is_some_and(|it| !it.is_settled()) {
+                let waive =
+                    SettleBill { payment: late, minor: 0, idempotency: None, extras_minor: None };
+                self.router.send(waive, self.context()).await.result?;
+            }
+        }
+        if has_fee_for_ride(trip, claimed) {
+            let intent = return_fee(&*self.router, self.context(), PaymentId::of(trip.id)).await?;
+            return Ok(intent.map_or(BillAnswer::BilledIn(None), BillAnswer::FeeRefunded));
+        }
+        Ok(BillAnswer::BilledIn(billed_in(trip, from)))
+    }
+
     /// Answers a question of the region `from`. `None` if that must ask again.
     pub(super) async fn answer(
         &self,
@@ -142,11 +170,7 @@ impl RegionService {
     ) -> Option<BillAnswer> {
         match question {
             BillQuestion::Claim(ended) => match self.end_claimed_trip(from, ended).await {
-                Ok(trip) if has_fee_for_ride(&trip, ended) => {
-                    let intent = self.return_fee(PaymentId::of(trip.id)).await.ok()?;
-                    Some(intent.map_or(BillAnswer::BilledIn(None), BillAnswer::FeeRefunded))
-                }
-                Ok(trip) => Some(BillAnswer::BilledIn(billed_in(&trip, from))),
+                Ok(trip) => self.answer_claim(&trip, ended, from).await.ok(),
                 Err(refusal) if refusal.code == Code::TripNotFound => {
                     Some(BillAnswer::BilledIn(None))
                 }
@@ -163,36 +187,6 @@ impl RegionService {
                 }))
             }
         }
-    }
-
-    /// Takes a fee back, also from its driver. Each step can be repeated. Returns the intent with
-    /// which a card has paid it.
-    async fn return_fee(&self, payment: PaymentId) -> Result<Option<String>, Refusal> {
-        let read = GetPayments { slot: payment.slot(), payments: vec![payment] };
-        let found = self.router.send(read, self.context()).await.result?.pop();
-        let fee = found.map(|it| it.payment).filter(|it| it.state != PaymentState::WrittenOff);
-        let Some(fee) = fee else { return Ok(None) };
-        let (idempotency, extras_minor) = (None, None);
-        if fee.state != PaymentState::Paid {
-            // This is refused while the card is being charged.
-            let settle = SettleBill { payment, minor: 0, idempotency, extras_minor };
-            self.router.send(settle, self.context()).await.result?;
-            return Ok(None);
-        }
-        let refund = RefundPayment { payment, minor: None, idempotency, extras_minor };
-        if let Err(refusal) = self.router.send(refund, self.context()).await.result
-            && !matches!(refusal.code, Code::RefundTooLarge | Code::RefundTooLate)
-        {
-            return Err(refusal);
-        }
-        let kind = Some(EarningKind::FeeReturned);
-        let earning = Earning { is_collected: false, kind, ..fee.earning() };
-        match self.submit(Command::ApplyEarning { earning }).await {
-            Err(refusal) if refusal.code != Code::DriverNotFound => return Err(refusal),
-            Ok(()) | Err(_) => {}
-        }
-        tracing::info!(%payment, "refunded a fee for a ride that another region has billed");
-        Ok(fee.intent)
     }
 
     /// Returns a trip once it is over here, and can get no further bill.

@@ -295,7 +295,14 @@ impl RegionService {
     /// Cancels a stale search. After a failure, the next scan finds it again.
     pub(super) async fn cancel_stale_search(&self, booking: BookingId) {
         let reason = Some(Reason::Outdated);
-        let cancel = CancelBooking { booking, rider: None, reason, staff: None, idempotency: None };
+        let cancel = CancelBooking {
+            booking,
+            rider: None,
+            reason,
+            staff: None,
+            idempotency: None,
+            max_fee_minor: None,
+        };
         if self.router.send(cancel, self.context()).await.result.is_ok() {
             tracing::info!(%booking, "cancelled a search from before this region was replaced");
         }

@@ -10,8 +10,8 @@ use crate::pricing::views::fare_lines;
 use crate::rides::car::Approach;
 use domain::payments::bill;
 use domain::payments::payment::is_charged;
-use domain::pricing::measure;
-use domain::rides::trip::waiting;
+use domain::pricing::{measure, unseen};
+use domain::rides::trip::{late_ride, waiting};
 use http_server::reader::{DataKind, Reader, Relation};
 use proto::code::{Code, Refusal};
 use proto::record::payments::{Collection, Payment, PaymentState};
@@ -109,6 +109,8 @@ pub(crate) struct TripDetails {
     pub(crate) approach: Approach,
     /// The current status of the payment.
     pub(crate) payment: Option<api::PaymentStatus>,
+    /// The same for a late ride.
+    pub(crate) late_payment: Option<api::PaymentStatus>,
 }
 
 /// Returns why a trip is marked for the office. Its driver sees the reasons that follow from this
@@ -174,6 +176,7 @@ pub(crate) fn trip_with(
     let is_waiting = matches!(trip.state, TripState::Assigned | TripState::Arrived);
     let position = details.approach.position(reader);
     let summary = summary(relation, &trip);
+    let late_ride = late_ride(relation, &trip, details.late_payment);
     let distance_m = measure::driven_m(&trip);
     let fare = fare(&trip);
     let is_unnamed = trip.rider.is_street() && trip.rider_card.name == domain::rides::street::NAME;
@@ -215,6 +218,7 @@ pub(crate) fn trip_with(
         delivery,
         itinerary: None,
         backup: None,
+        late_ride,
         booking_id: trip.booking,
         rider_id: trip.rider,
         driver_id: trip.driver,
@@ -260,6 +264,27 @@ pub(crate) fn trip_with(
         destination,
         transitions: trip.transitions.into_iter().map(|it| transition(reader, it)).collect(),
     })
+}
+
+fn late_ride(
+    relation: Relation,
+    trip: &Trip,
+    status: Option<api::PaymentStatus>,
+) -> Option<Box<api::LateRide>> {
+    use api::PaymentStatus::{Pending, Waiting};
+    let ride = late_ride::as_driven(trip)?;
+    let has_payment = ride.bill.is_some() && ride.collection != Collection::External;
+    let is_cash_due = ride.collection == Collection::CASH_DUE;
+    let status = visible_status(relation, &ride, status.unwrap_or(Waiting));
+    let status = if status == Waiting && (is_cash_due || !has_payment) { Pending } else { status };
+    Some(Box::new(api::LateRide {
+        status: trip_status(ride.state),
+        trip_summary: summary(relation, &ride),
+        fare: fare(&ride),
+        payment_method: payment_method(ride.collection),
+        payment_status: ride.bill.map(|_| status),
+        payment_id: has_payment.then(|| PaymentId::of_late_ride(trip.id)),
+    }))
 }
 
 fn driver_card(driver_id: DriverId, card: DriverCard) -> api::DriverCard {
@@ -324,7 +349,7 @@ fn summary(relation: Relation, trip: &Trip) -> Option<api::TripSummary> {
     let seconds = u32::try_from(moving_ms / 1_000).ok().filter(|seconds| *seconds > 0);
     Some(api::TripSummary {
         distance_km: km(distance_m),
-        distance_by: if assumed_m > 0 {
+        distance_by: if assumed_m > unseen::by_road_max_m(trip) {
             api::DistanceSource::Quote
         } else {
             api::DistanceSource::Trail
@@ -379,13 +404,19 @@ pub(crate) fn receipt(
 ) -> Result<api::Receipt, Refusal> {
     let book = documents.current().policy.load_full();
     let cities = book.cities();
+    // A late ride takes the place of the fee, unless the office has rejected it.
+    let mut standing =
+        payments.iter().map(|it| &it.payment).filter(|it| it.state != PaymentState::WrittenOff);
+    let bill_id =
+        standing.find(|it| it.id.is_late_ride()).map_or(PaymentId::of(trip.id), |it| it.id);
     let (relation, trip) = visible_trip(reader, DataKind::Accounts, trip)?;
+    let trip = late_ride::paid_by(trip, bill_id);
     let for_rider = relation == Relation::Rider;
     let city = booking.requirements.city;
     let last_step = trip.transitions.last().filter(|_| trip.state.is_over());
     let ended_at_ms = last_step.ok_or(Code::TripNotOver)?.taken_at().0;
     let find = |id| payments.iter().find(|reply| reply.payment.id == id);
-    let ride = find(PaymentId::of(trip.id));
+    let ride = find(bill_id);
     let tip = find(PaymentId::of_tip(trip.id));
     let refunds = ride.and_then(|it| it.refunds).filter(|_| relation != Relation::Driver);
     let billed_minor = trip.bill.map_or(0, |bill| bill.total_minor());
@@ -422,7 +453,7 @@ pub(crate) fn receipt(
         currency: trip.quote.tariff.currency.to_string(),
         payment_method: payment_method(private.map_or(trip.collection, |it| it.payment.paid_by())),
         payment_status: visible_status(relation, &trip, status),
-        payment_id,
+        payment_id: ride.map(|it| it.payment.id).or(payment_id),
         rider: trip.rider_card.name,
         driver: trip.driver_card.name,
         plate: trip.driver_card.vehicle.plate,

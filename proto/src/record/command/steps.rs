@@ -89,6 +89,15 @@ pub struct CarLocation {
     pub report: Option<StepReport>,
     /// Whether the car has sent no position for a minute. Only steps that cancel the trip have it.
     pub is_silent: Option<bool>,
+    /// When the car last stood at the pickup. Only a Start has it. Needs feature level 4.
+    pub stay: Option<Stay>,
+}
+
+/// A time in which a car was at its pickup at each lookup. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stay {
+    pub since: WallMs,
+    pub until: WallMs,
 }
 
 /// When and where a driver took a step, according to their phone.

@@ -327,6 +327,9 @@ pub enum ReviewReason {
     Allowance,
     /// The price is under half of the measured one.
     LowPrice,
+    /// The trip was cancelled, and its driver reports that they have driven it.
+    /// Needs feature level 4.
+    LateRide,
 }
 
 /// The charge for a trip.

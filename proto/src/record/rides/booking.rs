@@ -365,7 +365,7 @@ pub struct Booking {
 }
 
 /// A ride that a driver has started without a network, on a trip that was cancelled meanwhile. It
-/// has no bill, so the office must settle it.
+/// has no payment, because its End has not arrived or others collect its fare.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnbilledRide {
     pub trip: TripId,

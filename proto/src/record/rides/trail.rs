@@ -141,6 +141,46 @@ pub struct Meter {
     pub late: u32,
     /// The number of implausible points: too inaccurate, or too far away for the time.
     pub doubted: u32,
+    /// `None` for a meter that bills all gaps as straight lines. Needs feature level 4.
+    pub unseen: Option<Box<Unseen>>,
+}
+
+/// The parts of a way that a meter has not seen, or does not believe. Needs feature level 4.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unseen {
+    /// The longest gaps, oldest first.
+    pub gaps: Vec<Gap>,
+    /// The stretch that the car has jumped into, and may yet jump out of.
+    pub excursion: Option<Excursion>,
+}
+
+/// A time without a usable fix, in which the car has moved. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gap {
+    pub ends: [Point; 2],
+    pub since: WallMs,
+    pub until: WallMs,
+}
+
+/// What a meter read before its car jumped, so that it can be turned back. The fields without a
+/// comment are those of [`Meter`]. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Excursion {
+    /// The last fix before the jump.
+    pub before: TrailPoint,
+    /// That place, moved by all jumps since.
+    pub shifted: Point,
+    pub settled_mm: u64,
+    pub anchor: Option<TrailPoint>,
+    pub stop: Option<TrailPoint>,
+    pub gaps_ms: u64,
+}
+
+/// The way by road across a [`Gap`]. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bridge {
+    pub ends: [Point; 2],
+    pub road_m: u32,
 }
 
 /// A long silence of the phone, and what the meter read before it.

@@ -2,7 +2,7 @@
 
 use super::delivery::Handover;
 use super::itinerary::{JobSpec, Progress, SharingMode, Stage};
-use super::trail::Meter;
+use super::trail::{Bridge, Meter};
 use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::Collection;
 use crate::record::people::party::{Phone, Pin, Rating};
@@ -62,8 +62,8 @@ pub struct Transition {
     pub region: RegionId,
     /// The subject of the member of staff who sent the step, in their own name or for a party.
     pub staff: Option<String>,
-    /// How long before `at` the driver took the step, in milliseconds. `None` unless it arrived
-    /// late.
+    /// How long before `at` the step counts, in milliseconds. `None` unless it arrived late, or is
+    /// a Start that was pressed after the car had left the pickup.
     pub age_ms: Option<u32>,
 }
 
@@ -234,12 +234,25 @@ pub struct Trip {
     pub last_edit: Option<Edit>,
     /// `None` if there is nothing to note.
     pub pickup_notes: Option<PickupNotes>,
+    /// The ride that was driven although the trip is cancelled. Needs feature level 4.
+    pub late_ride: Option<Box<LateRide>>,
+}
+
+/// What a cancelled trip would have in these fields, had it gone on. Needs feature level 4.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateRide {
+    pub state: TripState,
+    pub transitions: Vec<Transition>,
+    pub bill: Option<Bill>,
+    pub collection: Collection,
+    pub review: Option<ReviewReason>,
 }
 
 /// What the cluster knows about a pickup beyond the driver's steps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PickupNotes {
-    /// When the car was found standing at the pickup, although its driver had reported no arrival.
+    /// When the car was found standing at the pickup, although its driver had reported no arrival,
+    /// or when it left there without a Start.
     pub stood_at: Option<WallMs>,
     /// Whether the rider was told that they may ask for another car.
     pub is_rider_warned: bool,
@@ -248,6 +261,9 @@ pub struct PickupNotes {
     pub was_silent: bool,
     /// [`Booking::follows_lost_car`](super::booking::Booking::follows_lost_car) at the assignment.
     pub follows_lost_car: bool,
+    /// `Some(true)` if the trip was cancelled, and its rider may be in the car all the same.
+    /// Needs feature level 4.
+    pub may_be_driven: Option<bool>,
 }
 
 /// What the leader of a trip has observed before the start.
@@ -313,6 +329,8 @@ pub struct Ending {
     pub meter_minor: Option<u32>,
     /// Whether the ride could not go on, for example after a breakdown.
     pub is_broken_off: bool,
+    /// The roads across the gaps of the trail, which the proposer adds. Needs feature level 4.
+    pub bridges: Option<Vec<Bridge>>,
 }
 
 impl Trip {

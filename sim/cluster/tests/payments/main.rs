@@ -274,7 +274,8 @@ impl World {
                 }
             }
             Next::PayAgain { cancelled } => {
-                let _settled = self.commit(Command::PayAgain { payment: id, cancelled });
+                let _settled =
+                    self.commit(Command::PayAgain { payment: id, cancelled, card: None });
                 None
             }
             Next::Cancel => {

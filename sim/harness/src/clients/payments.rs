@@ -18,6 +18,7 @@ use api::{BookingStatus, CardSetup, NewBooking, NewRefund, Payment, PaymentStatu
 use futures_util::stream::{self, StreamExt};
 use parking_lot::Mutex;
 use proto::code::Code;
+use proto::record::people::party::Party;
 use proto::units::Clock;
 use proto::{DriverId, PaymentId, RiderId, TripId};
 use std::collections::BTreeMap;
@@ -220,7 +221,9 @@ impl Payments {
         let began = self.client.mono();
         let mut poll_interval = 0;
         loop {
-            let read = self.client.send(self.client.api.payment(payment), rng).await;
+            // The notice period of a waiting bill begins when its payer reads it.
+            let call = self.client.api.payment(payment).by(Party::Rider(rider));
+            let read = self.client.send(call, rng).await;
             match read.as_ref().map(|payment| payment.status) {
                 Ok(PaymentStatus::Failed) => {
                     self.note(PaymentObservation::Failed { payment, rider });

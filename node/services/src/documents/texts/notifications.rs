@@ -255,6 +255,10 @@ const fn english(message: Message) -> [&'static str; 2] {
             "Another passenger",
             "Our office now sends the messages about your ride to the number ending in {digits}. Call us if you did not ask for that.",
         ],
+        Message::InEarlierCar => [
+            "No other car is coming",
+            "Your first driver reports that they have picked you up, so we have stopped the search. If you are not in that car, please book again.",
+        ],
         Message::Lost => [
             "Booking lost",
             "Your booking of {time} was lost in an outage. Please book again if you have not done so.",
@@ -423,6 +427,10 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         Message::PassengerChanged => [
             "दूसरा यात्री",
             "हमारा ऑफ़िस अब आपकी राइड के संदेश {digits} पर खत्म होने वाले नंबर पर भेजेगा। अगर आपने यह नहीं कहा था, तो हमें फ़ोन करें।",
+        ],
+        Message::InEarlierCar => [
+            "दूसरी गाड़ी नहीं आ रही है",
+            "आपके पहले ड्राइवर ने बताया है कि उन्होंने आपको बैठा लिया है, इसलिए हमने खोज रोक दी है। अगर आप उस गाड़ी में नहीं हैं, तो कृपया फिर से बुक करें।",
         ],
         Message::Lost => [
             "बुकिंग खो गई",
@@ -630,6 +638,10 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
         Message::PassengerChanged => [
             "Outro passageiro",
             "A central envia agora as mensagens da sua viagem para o número terminado em {digits}. Ligue-nos se não o pediu.",
+        ],
+        Message::InEarlierCar => [
+            "Não vem outro carro",
+            "O seu primeiro motorista indica que já o recolheu, por isso parámos a procura. Se não está nesse carro, peça de novo.",
         ],
         Message::Lost => [
             "Pedido perdido",

@@ -7,7 +7,7 @@ use crate::clients::{expect_success, id, now_ms, text};
 use crate::world::libc_overrides;
 use http_server::auth::Role;
 use proto::units::METRES_PER_DEGREE;
-use proto::{DriverId, RiderId, TripId};
+use proto::{DriverId, PaymentId, RiderId, TripId};
 use serde_json::{Value, json};
 use sim_harness::payments::TestCard;
 use std::time::Duration;
@@ -145,6 +145,8 @@ impl Shift<'_> {
                 self.phone.post(&format!("{path}/cash"), report).await,
             );
         }
+        // The rider sees their bill, which begins its notice period.
+        let _maybe_none = rider.get(&format!("/v1/payments/{}", PaymentId::of(trip))).await;
         let receipt = expect_success(
             "reading a receipt",
             self.accountant.get(&format!("{path}/receipt")).await,
