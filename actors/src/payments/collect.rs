@@ -91,6 +91,16 @@ pub(super) fn intent_of(payment: &Payment) -> Option<IntentRef> {
     Some(IntentRef { provider, intent: payment.intent.clone()? })
 }
 
+/// Returns true if an intent is unpaid, and would charge another amount than `minor`.
+fn is_outdated(intent: &Intent, minor: u64) -> bool {
+    match intent.state {
+        IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating(_) => {
+            intent.minor.is_some_and(|own| own != minor)
+        }
+        IntentState::Processing | IntentState::Succeeded | IntentState::Cancelled => false,
+    }
+}
+
 impl RetryState {
     /// Counts one more poll of the provider, and returns the delay before the next poll.
     pub(super) fn next_delay_ms(&mut self) -> u64 {
@@ -267,6 +277,7 @@ impl Processor {
                 state.record_result(self.call(|provider| provider.create(new)).await)?
             }
         };
+        let created = self.cancel_if_outdated(created, &card, minor).await?;
         let reference = created.reference.clone();
         if confirms_early {
             let early = IntentRef { provider: card.provider, intent: reference.clone() };
@@ -309,15 +320,27 @@ impl Processor {
         }
         let found = self.call(|provider| provider.find(new.clone())).await?;
         let found = found.filter(|intent| Some(&intent.reference) != payment.fee_intent.as_ref());
-        Ok(found.filter(|intent| match intent.state {
-            IntentState::Succeeded | IntentState::Processing => true,
-            // Reuse an unpaid intent only if staff have not changed the bill, because the intent
-            // may still have the old amount.
-            IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating(_) => {
-                payment.total_minor == payment.billed_minor
-            }
-            IntentState::Cancelled => false,
-        }))
+        Ok(found.filter(|intent| intent.state != IntentState::Cancelled))
+    }
+
+    /// Cancels an unpaid intent that is not for `minor`, and returns it as it then is. A lost region
+    /// may have created it for its own bill. The next poll replaces it like any cancelled intent.
+    async fn cancel_if_outdated(
+        &self,
+        intent: Intent,
+        card: &Card,
+        minor: u64,
+    ) -> Result<Intent, ProviderError> {
+        if !is_outdated(&intent, minor) {
+            return Ok(intent);
+        }
+        let outdated = IntentRef { provider: card.provider.clone(), intent: intent.reference };
+        let after_cancel = self.call(|provider| provider.cancel(outdated)).await?;
+        if is_outdated(&after_cancel, minor) {
+            let why = "an intent for another amount was not cancelled";
+            return Err(ProviderError::Failed(why.to_owned()));
+        }
+        Ok(after_cancel)
     }
 
     /// Fails while an operator has switched payments off. The payment or refund then waits.

@@ -420,8 +420,8 @@ impl Stripe {
         match self.send(request).await {
             Ok(body) => parse_intent(&self.settings, body),
             // Stripe has seen this key with other parameters, because another region has already
-            // billed the trip with a different amount. Use that region's intent, since a second one
-            // would charge the rider again.
+            // billed the trip with a different amount. Return that region's intent, since a second
+            // one could charge the rider again. The caller cancels it if it is unpaid.
             Err(StripeError { key_reused: true, error, .. }) => self.find(new).await?.ok_or(error),
             Err(error) => Err(error.into()),
         }
