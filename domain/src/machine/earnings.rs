@@ -7,7 +7,8 @@ use crate::rides::driver;
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::Outcome;
 use proto::record::payments::{
-    Adjustment, BalanceChange, Collection, Earning, HOLDS_MAX, PastAdjustment, Signature,
+    Adjustment, BalanceChange, Collection, Earning, EarningKind, HOLDS_MAX, PastAdjustment,
+    Signature,
 };
 use proto::record::people::party::Party;
 use proto::record::rides::driver::Kyc;
@@ -64,7 +65,8 @@ impl Machine {
             }
             self.post(id.slot(), adjustment.currency, posting);
         }
-        if payment.is_bill() && (is_collected || minor == 0) {
+        let is_nothing_left = minor == 0 || kind == Some(EarningKind::FeeReturned);
+        if payment.is_bill() && (is_collected || is_nothing_left) {
             let release = BalanceChange::Release(payment.trip());
             let _has_ended_before = self.change_balance(at, id, release, None, effects);
         }

@@ -42,7 +42,7 @@ pub fn revise(driver: &mut Driver, earning: Earning) -> Option<(Adjustment, Post
     let kind = match earning.kind {
         Some(EarningKind::CashKept) => AdjustmentKind::CashKept,
         Some(EarningKind::Reversed) => AdjustmentKind::Reversal,
-        Some(EarningKind::FeeReturned) => AdjustmentKind::Debit,
+        Some(EarningKind::FeeReturned) => return take_back_fee(driver, earning),
         Some(EarningKind::Reduced) | None if payment.is_bill() => {
             let mut holds = driver.holds.iter_mut();
             let hold = holds.find(|it| it.trip == payment.trip() && it.minor > minor)?;
@@ -60,6 +60,20 @@ pub fn revise(driver: &mut Driver, earning: Earning) -> Option<(Adjustment, Post
         remember(driver.posted.get_or_insert_default(), (payment, kind))
     };
     is_new.then(|| post(driver, Adjustment { kind, minor, currency }))
+}
+
+/// Takes back the driver's part of a returned fee: from its hold, or else from the balance.
+fn take_back_fee(driver: &mut Driver, earning: Earning) -> Option<(Adjustment, Posting)> {
+    let Earning { payment, minor, currency, .. } = earning;
+    // Both ways count as the debit, because a repeat no longer finds the hold.
+    if !remember(driver.posted.get_or_insert_default(), (payment, AdjustmentKind::Debit)) {
+        return None;
+    }
+    let (kind, minor) = match driver.holds.iter_mut().find(|it| it.trip == payment.trip()) {
+        Some(hold) => (AdjustmentKind::Reduction, std::mem::take(&mut hold.minor)),
+        None => (AdjustmentKind::Debit, minor),
+    };
+    Some(post(driver, Adjustment { kind, minor, currency }))
 }
 
 /// Returns false if a message is among the recent ones, and otherwise adds it to them.
