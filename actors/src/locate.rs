@@ -8,9 +8,14 @@ use membership::Membership;
 use proto::rpc::{Context, GetDriverCells, GetLastKnown, GetPositions, LastPosition, Router, Rpc};
 use proto::{DriverId, NodeId};
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// The most drivers of one [`DriverLocator::last_known`]. The desk shows 500 jobs.
 pub(crate) const LAST_KNOWN_MAX: usize = 1_024;
+/// How long [`DriverLocator::last_known`] waits for a node. It asks all of them, so any frozen node
+/// delays it, and the first lookup of an emergency has only 200 ms in all.
+const LAST_KNOWN_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// What is needed to find drivers.
 pub struct DriverLocator<'a> {
@@ -71,16 +76,19 @@ impl DriverLocator<'_> {
 
     /// Returns where drivers were last whom [`Self::locate`] omits, however long ago that was. It
     /// asks every node, so it is only for staff and emergencies. A node of the previous release
-    /// refuses, and so counts as knowing none.
+    /// refuses, and so counts as knowing none, like one that responds late.
     pub async fn last_known(&self, drivers: Vec<DriverId>) -> BTreeMap<DriverId, LastPosition> {
         if drivers.is_empty() {
             return BTreeMap::new();
         }
         let view = self.membership.view();
         let nodes = view.members().iter().map(|member| member.id);
-        let requests =
-            nodes.map(|node| self.request(GetLastKnown { node, drivers: drivers.clone() }));
-        let mut found = Vec::from_iter(join_all(requests).await.into_iter().flatten().flatten());
+        let requests = nodes.map(|node| {
+            let request = GetLastKnown { node, drivers: drivers.clone() };
+            timeout(LAST_KNOWN_TIMEOUT, self.request(request))
+        });
+        let responses = join_all(requests).await.into_iter().filter_map(|it| it.ok().flatten());
+        let mut found = Vec::from_iter(responses.flatten());
         // Of the positions of one driver, the map keeps the last.
         found.sort_by_key(|position| position.pinged_at);
         found.into_iter().map(|position| (position.driver, position)).collect()
