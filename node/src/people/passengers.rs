@@ -31,7 +31,11 @@ fn spellings(phone: &Phone, homes: &BTreeSet<u16>) -> Vec<Phone> {
     // A number with two readings may be that of a stranger in the other country.
     if let Some(number) = readings.next().filter(|first| readings.all(|other| other == *first)) {
         spellings.push(Phone(number.to_string()));
-        if homes.is_empty() || homes.contains(&number.code) {
+        // So may its national spelling.
+        let is_unambiguous = homes.iter().all(|home| {
+            InternationalNumber::parse(number.national(), Some(*home)).is_none_or(|it| it == number)
+        });
+        if is_unambiguous && (homes.is_empty() || homes.contains(&number.code)) {
             spellings.push(Phone(number.national().to_owned()));
         }
     }
@@ -130,5 +134,6 @@ mod tests {
         assert_eq!(of("+358 40 555 0142", &[]), ["+358405550142", "405550142"]);
         assert_eq!(of("+358 40 555 0142", &[1]), ["+358405550142"]);
         assert_eq!(of("912 345 678", &[34, 351]), [""; 0], "it has two readings");
+        assert_eq!(of("+34 912 345 678", &[34, 351]), ["+34912345678"]);
     }
 }
