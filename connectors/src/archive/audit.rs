@@ -7,7 +7,7 @@
 
 use super::transaction::Counted;
 use proto::MonoMs;
-use proto::archive::SegmentRef;
+use proto::archive::{Owner, SegmentRef};
 use std::collections::BTreeMap;
 
 /// After this time, the further periods of a series wait for its next turn, in milliseconds.
@@ -25,6 +25,8 @@ pub(super) struct Audit {
     next_period: u64,
     /// The periods that lack rows, each with the first such segment.
     incomplete: BTreeMap<u64, u64>,
+    /// The owner that is accepting a loss, and the period with which it goes on.
+    accepting: Option<(Owner, u64)>,
 }
 
 impl Audit {
@@ -36,6 +38,22 @@ impl Audit {
         }
         self.pause(now, TURN_MS);
         Some(self.incomplete.keys().next().copied().unwrap_or(self.next_period))
+    }
+
+    /// Notes that the count of a period begins. If it never ends, the next turn goes on after it.
+    pub(super) const fn begin_count(&mut self, period: u64) {
+        self.next_period = period + 1;
+    }
+
+    /// Returns the period from which an owner has yet to accept missing rows.
+    pub(super) fn next_to_accept(&self, owner: Owner) -> u64 {
+        self.accepting.filter(|(known, _)| *known == owner).map_or(0, |(_, period)| period)
+    }
+
+    /// Notes that an owner begins to accept the missing rows of a period. If that never ends, the
+    /// next attempt goes on after it.
+    pub(super) const fn begin_accepting(&mut self, owner: Owner, period: u64) {
+        self.accepting = Some((owner, period + 1));
     }
 
     /// Takes the count of the first period from `from` on, which is `None` if there is none.

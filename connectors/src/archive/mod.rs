@@ -47,7 +47,7 @@ pub struct PostgresArchive {
     drop_failed_at: Mutex<BTreeMap<Class, MonoMs>>,
     /// The last held segment of each series that the synchronous standbys are known to have.
     replicated: Mutex<BTreeMap<Series, SegmentRef>>,
-    audits: Mutex<BTreeMap<Series, Audit>>,
+    audits: Arc<Mutex<BTreeMap<Series, Audit>>>,
 }
 
 /// Reads and uploads share no connection, so that neither can starve the other.
@@ -82,7 +82,7 @@ impl PostgresArchive {
             pools,
             drop_failed_at: Mutex::default(),
             replicated: Mutex::default(),
-            audits: Mutex::default(),
+            audits: Arc::default(),
         }
     }
 
@@ -129,8 +129,12 @@ impl PostgresArchive {
         let began = self.clock.mono();
         let Some(mut from) = self.with_audit(series, |it| it.begin_turn(began)) else { return };
         while self.clock.mono().since(began) < audit::TURN_MS {
-            let count = self.run(self.reads(), Access::Read, move |it| it.count_rows(series, from));
-            match count.await {
+            let audits = Arc::clone(&self.audits);
+            let on_begin = move |period: u64| {
+                audits.lock().entry(series).or_default().begin_count(period);
+            };
+            let count = move |it: Transaction| it.count_rows(series, from, on_begin);
+            match self.run(self.reads(), Access::Read, count).await {
                 Ok(counted) => {
                     self.with_audit(series, |it| it.record(from, counted));
                     let Some(counted) = counted else { break };
@@ -145,6 +149,23 @@ impl PostgresArchive {
         }
         let now = self.clock.mono();
         self.with_audit(series, |it| it.pause(now, now.since(began)));
+    }
+
+    /// Accepts the missing rows of all periods, if the owner's adoption accepts a loss. Each period
+    /// has its own transaction, because all of them together may take longer than one may.
+    async fn accept_missing_rows(&self, series: Series, owner: Owner) -> Result<(), ArchiveError> {
+        loop {
+            let from = self.with_audit(series, |it| it.next_to_accept(owner));
+            let audits = Arc::clone(&self.audits);
+            let on_begin = move |period: u64| {
+                audits.lock().entry(series).or_default().begin_accepting(owner, period);
+            };
+            let accept =
+                move |it: Transaction| it.accept_missing_rows(series, owner, from, on_begin);
+            if !self.run(self.uploads(), Access::Write(series), accept).await? {
+                return Ok(());
+            }
+        }
     }
 
     /// Fails if a read up to this watermark may have missed a deleted row.
@@ -222,6 +243,7 @@ impl ArchiveDatabase for PostgresArchive {
 
     fn reset(&self, series: Series, owner: Owner, watermark: Option<SegmentRef>) -> Call<'_, ()> {
         Box::pin(async move {
+            self.accept_missing_rows(series, owner).await?;
             let incomplete = self.with_audit(series, |it| it.incomplete_periods());
             let reset = move |it: Transaction| it.reset(series, owner, watermark, incomplete);
             let result = self.run(self.uploads(), Access::Write(series), reset).await?;

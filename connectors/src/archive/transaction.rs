@@ -279,16 +279,45 @@ impl Transaction {
     }
 
     /// Counts the rows of the first period from `from` on. `None` if there is no such period.
-    pub(super) async fn count_rows(self, series: Series, from: u64) -> Result<Option<Counted>> {
+    /// `on_begin` gets the period before the count, which may time out.
+    pub(super) async fn count_rows(
+        self,
+        series: Series,
+        from: u64,
+        on_begin: impl FnOnce(u64),
+    ) -> Result<Option<Counted>> {
         if self.owner.is_none() {
             return Ok(None);
         }
         let next = self.query_numbers(sql::NEXT_PERIOD, series, &[from]).await?;
         let Some([period]) = next else { return Ok(None) };
+        on_begin(period);
         self.client.batch_execute(sql::ALLOW_COUNT).await?;
         let first = self.query_incomplete(sql::FIRST_INCOMPLETE, series, period).await?;
         let [number] = first.ok_or_else(incomplete)?;
         Ok(Some(Counted { period, first_incomplete: (number > 0).then_some(number) }))
+    }
+
+    /// Accepts the missing rows of the first period from `from` on, which `on_begin` gets first.
+    /// Returns false if there is no such period, or no reset that accepts a loss is due.
+    pub(super) async fn accept_missing_rows(
+        self,
+        series: Series,
+        owner: Owner,
+        from: u64,
+        on_begin: impl FnOnce(u64),
+    ) -> Result<bool> {
+        if self.owner != Some(owner)
+            || !self.accepts_loss
+            || self.owned_cursor(series, owner).await?.is_some()
+        {
+            return Ok(false);
+        }
+        let next = self.query_numbers(sql::NEXT_PERIOD, series, &[from]).await?;
+        let Some([period]) = next else { return Ok(false) };
+        on_begin(period);
+        self.query_incomplete(sql::ACCEPT_INCOMPLETE, series, period).await?;
+        Ok(true)
     }
 
     pub(super) async fn mark(self, cluster: u64, node: NodeId, fresh_ms: u64) -> Result<Marked> {
