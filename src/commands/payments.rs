@@ -7,7 +7,8 @@ use api::{UrlPath, url_path};
 use connectors::payments::{BadSettings, Providers};
 use domain::payments::payment::REFUNDABLE_MS;
 use domain::payments::provider::{
-    Provider as _, ProviderError, StatementKind, StatementLine, StatementPage, StatementQuery,
+    IntentRef, Provider as _, ProviderError, StatementKind, StatementLine, StatementPage,
+    StatementQuery,
 };
 use forwarding::clock::SystemClock;
 use futures_util::future::join_all;
@@ -36,6 +37,8 @@ const TRIES: u32 = 10;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of differences. More of them have one common cause.
 const DIFFERENCES_MAX: usize = 1_000;
+/// The difference of a charge whose intent is not the one of its payment.
+const OTHER_INTENT: &str = "the card was charged twice, or by another payment intent";
 
 /// The subcommands of `hansom payments`.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -184,27 +187,43 @@ async fn reconcile(args: &ReconcileArgs) -> Result<Reconciliation, ReconcileErro
             fetch_statement_lines(&providers, wanted(StatementKind::Charges, from)).await?;
         result.charges += charges.len() as u64;
         cluster
-            .compare(&provider, &charges, LineComparison::Agrees(check_charge), &mut result)
+            .compare(
+                &providers,
+                &provider,
+                &charges,
+                LineComparison::Agrees(check_charge),
+                &mut result,
+            )
             .await?;
 
-        let mut refunded: BTreeMap<PaymentId, StatementLine> = BTreeMap::new();
+        let mut refunded: BTreeMap<(PaymentId, String), StatementLine> = BTreeMap::new();
         for (payment, line) in
             fetch_statement_lines(&providers, wanted(StatementKind::Refunds, from)).await?
         {
             result.refunds += 1;
-            let known = refunded.get(&payment).map_or(0, |known| known.minor);
-            refunded.insert(payment, StatementLine { minor: known + line.minor, ..line });
+            let key = (payment, line.intent.clone());
+            let known = refunded.get(&key).map_or(0, |known| known.minor);
+            refunded.insert(key, StatementLine { minor: known + line.minor, ..line });
         }
-        let refunded: Vec<_> = refunded.into_iter().collect();
+        let refunded: Vec<_> =
+            refunded.into_iter().map(|((payment, _), line)| (payment, line)).collect();
         cluster
-            .compare(&provider, &refunded, LineComparison::Agrees(check_refunds), &mut result)
+            .compare(
+                &providers,
+                &provider,
+                &refunded,
+                LineComparison::Agrees(check_refunds),
+                &mut result,
+            )
             .await?;
 
         // Lists go by the day on which an object was created, and these change weeks later.
         let long_before = WallMs(from.0.saturating_sub(REFUNDABLE_MS));
         for of in [StatementKind::FailedRefunds, StatementKind::Disputes] {
             let reversed = fetch_statement_lines(&providers, wanted(of, long_before)).await?;
-            cluster.compare(&provider, &reversed, LineComparison::Stays, &mut result).await?;
+            cluster
+                .compare(&providers, &provider, &reversed, LineComparison::Stays, &mut result)
+                .await?;
         }
     }
     Ok(result)
@@ -258,10 +277,16 @@ async fn fetch_statement_page(
     }
 }
 
+/// Returns true if the service confirms that all of a charge has been refunded, on whichever day.
+async fn is_refunded(providers: &Providers, provider: &str, charge: &StatementLine) -> bool {
+    let intent = IntentRef { provider: provider.to_owned(), intent: charge.intent.clone() };
+    providers.returned(intent).await.is_ok_and(|it| it.refunded_minor >= charge.minor)
+}
+
 /// Compares a charge with the payment. Returns the difference, if there is one.
 fn check_charge(line: &StatementLine, known: &Payment) -> Option<String> {
     if known.provider_reference.as_ref() != Some(&line.intent) {
-        return Some("the card was charged twice, or by another payment intent".to_owned());
+        return Some(OTHER_INTENT.to_owned());
     }
     if (known.total_minor, &known.currency) != (line.minor, &line.currency) {
         let StatementLine { minor, currency, .. } = line;
@@ -276,8 +301,11 @@ fn check_charge(line: &StatementLine, known: &Payment) -> Option<String> {
 }
 
 /// Compares the sum of the refunds of these days with the payment. Earlier and later ones can make
-/// the sum of the cluster larger.
+/// the sum of the cluster larger. Another intent is judged by its charge.
 fn check_refunds(line: &StatementLine, known: &Payment) -> Option<String> {
+    if known.provider_reference.as_ref() != Some(&line.intent) {
+        return None;
+    }
     let at_provider = line.minor;
     let own = known.refunded_minor;
     (own < at_provider).then(|| format!("{at_provider} were refunded, but the cluster has {own}"))
@@ -311,6 +339,7 @@ impl<'a> ClusterClient<'a> {
     /// Compares lines of a statement with the cluster. A payment that differs is looked up first.
     async fn compare(
         &self,
+        providers: &Providers,
         provider: &str,
         lines: &[(PaymentId, StatementLine)],
         check: LineComparison,
@@ -323,6 +352,10 @@ impl<'a> ClusterClient<'a> {
             let found = join_all(some.iter().map(compare)).await;
             for ((payment, line), what) in some.iter().zip(found) {
                 let Some(what) = what? else { continue };
+                // A returned fee has the same payment as the ride that was driven after all.
+                if what == OTHER_INTENT && is_refunded(providers, provider, line).await {
+                    continue;
+                }
                 if result.differences.len() >= DIFFERENCES_MAX {
                     return Err(ReconcileError::TooMany);
                 }
@@ -468,6 +501,7 @@ mod tests {
         assert!(what(&line("pi_1", 1_186), &open).contains("PROCESSING"));
         assert_eq!(check_refunds(&line("pi_1", 100), &known()), None);
         assert!(check_refunds(&line("pi_1", 101), &known()).is_some());
+        assert_eq!(check_refunds(&line("pi_2", 101), &known()), None);
     }
 
     #[test]
