@@ -91,7 +91,9 @@ pub(crate) async fn adjust(
     if let BalanceChange::Post { adjustment, .. } = change {
         // A driver who has changed their city may still be owed its currency.
         let known = app.router.send(GetDriver { driver }, call.context()).await.value()?;
-        let own = app.documents.current().policy.load().of_city(known.city).tariff.currency;
+        let book = app.documents.current().policy.load_full();
+        let of_city = book.cities().about(known.city).and_then(|city| city.currency);
+        let own = of_city.unwrap_or(book.tariff.currency);
         if adjustment.currency != own && !known.balances.contains_key(&adjustment.currency) {
             let rule = format!("must be {own}, or one in which the driver has a balance");
             return Err(Problem::bad_request("currency", rule));
