@@ -24,7 +24,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
     ("connectors", &["api", "domain", "proto"], &["fuzz", "samples"]),
     ("membership", &["proto"], &["fuzz", "samples"]),
     ("ledger", &["membership", "proto"], &["fuzz", "samples"]),
-    ("domain", &["proto"], &["samples"]),
+    // Recorded rides are replayed with the driving times of their city.
+    ("domain", &["proto"], &["roads", "samples"]),
     ("actors", &["domain", "ledger", "membership", "proto"], &["samples"]),
     ("forwarding", &["ledger", "membership", "proto"], &["api", "fuzz", "samples"]),
     ("http-server", &["actors", "api", "connectors", "domain", "forwarding", "proto"], &["ledger"]),
