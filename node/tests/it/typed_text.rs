@@ -11,7 +11,7 @@ const NOT_TYPED_BY_PEOPLE: [&str; 4] = [
     // Opaque values from an earlier response, a device or a provider.
     "cursor quote events.after backup_object.handle NewBackup.keys NewBackup.values NewDevice.token \
      DeviceSecret.code DeviceSecret.secret NewTrackerKey.secret SavedCard.setup \
-     SignUpRedemption.code SignUpRedemption.secret",
+     LinkedPaymentAttempt.setup SignUpRedemption.code SignUpRedemption.secret",
     // Codes and formats, each with its parser.
     "vehicle_type NewVehicle.type capabilities payment_method currency locale time_zone pickup_at app \
      live.box live.layers lookup.key return_url RegionPlace.nodes RegionPlace.phones",
