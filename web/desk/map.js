@@ -1,4 +1,5 @@
-// The map of the desk: all cars, also silent ones with a job, the jobs without one, and the way of the chosen job or of the form.
+// The map of the desk: all cars, also silent ones with a job, the jobs without one, and the way of
+// the chosen job or of the form.
 
 /** @import { Point } from '../geo.js' */
 /** @import { LiveJob } from '../dev/types' */

@@ -11,8 +11,8 @@ import { card, change, head } from '../ui.js';
 import { url } from '../url.js';
 
 /**
- * Returns a response as `reader` may see it, or `null` if the cluster has no such thing, such as the receipt of
- * a cancelled trip.
+ * Returns a response as `reader` may see it, or `null` if the cluster has no such thing, such as
+ * the receipt of a cancelled trip.
  * @param {Url} path
  * @param {string | null} reader `null` for what the office sees
  * @returns {Promise<any>}
@@ -44,7 +44,11 @@ async function readAll(path, reader, member) {
     return all;
 }
 
-/** Adds to a booking what is known of its trip. @param {{ trip_id?: string }} booking @param {string} reader */
+/**
+ * Adds to a booking what is known of its trip.
+ * @param {{ trip_id?: string }} booking
+ * @param {string} reader
+ */
 async function withTrip(booking, reader) {
     if (!booking.trip_id) return { booking };
     const path = url('/v1/trips/{id}', { id: booking.trip_id });

@@ -17,7 +17,8 @@ import { rider } from './rider.js';
  * @typedef {object} Draft
  * @property {'places' | 'prices'} step
  * @property {(Place | null)[]} places the pickup, up to three stops, and the destination
- * @property {{ trip_id: string, stops_version: number, currency: string }} [change] the trip under way that gets these places
+ * @property {{ trip_id: string, stops_version: number, currency: string }} [change] the trip under
+ *   way that gets these places
  * @property {string} [pickup_at] in the local time of the city, with an offset if the clocks repeat it
  * @property {boolean} [share]
  * @property {number} [seats]

@@ -97,7 +97,10 @@ function rearrange(next) {
     focusNext();
 }
 
-/** Goes on to the prices. A new route of a trip is saved once the rider has seen its price. @param {Draft} draft */
+/**
+ * Goes on to the prices. A new route of a trip is saved once the rider has seen its price.
+ * @param {Draft} draft
+ */
 async function save(draft) {
     if (!draft.change) return revise({ step: 'prices' });
     const { stops, destination } = wayOf(draft);

@@ -323,8 +323,9 @@ impl Processor {
         Ok(found.filter(|intent| intent.state != IntentState::Cancelled))
     }
 
-    /// Cancels an unpaid intent that is not for `minor`, and returns it as it then is. A lost region
-    /// may have created it for its own bill. The next poll replaces it like any cancelled intent.
+    /// Cancels an unpaid intent that is not for `minor`, and returns it as it then is. A lost
+    /// region may have created it for its own bill. The next poll replaces it like any cancelled
+    /// intent.
     async fn cancel_if_outdated(
         &self,
         intent: Intent,

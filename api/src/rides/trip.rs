@@ -554,8 +554,8 @@ api_enum! {
     /// The source of a trip's distance.
     #[serde(rename_all = "snake_case")]
     pub enum DistanceSource {
-        /// It was measured, from the uploaded trail or from the driver's live positions. Gaps in those
-        /// count by road.
+        /// It was measured, from the uploaded trail or from the driver's live positions. Gaps in
+        /// those count by road.
         Trail,
         /// Some or all of it was assumed from the quote, because the phone was silent.
         Quote,

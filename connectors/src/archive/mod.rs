@@ -2,7 +2,8 @@
 //! schema.
 //!
 //! Each call is one transaction, which first checks the schema version and the region. A node
-//! relies on nothing that it remembers about the database, so that can be replaced or restored while the node runs.
+//! relies on nothing that it remembers about the database, so that can be replaced or restored
+//! while the node runs.
 //!
 //! Only an adoption creates the tables. A cluster that has evicted records does not adopt an empty
 //! database by itself, so that database stays empty for the operator's `pg_restore`.

@@ -40,7 +40,7 @@ impl Machine {
             let taken = self.step_late_ride(ride, step, initiator, stamp, effects);
             return Some(taken.map(|()| Entity::Trip(Box::new(self.trips[&id].clone()))));
         }
-        if effects.rules.notes_unbilled_rides && pickup::is_late_report(trip, step, report) {
+        if effects.rules.notes_unbilled_rides && late_ride::is_late_report(trip, step, report) {
             self.note_unbilled_ride(stamp.at, id);
         }
         None
@@ -152,8 +152,8 @@ impl Machine {
         self.riders.edit(&paid.payer).into_iter().for_each(|payer| payer.earnings.push(fee));
     }
 
-    /// Cancels what has taken the place of a lost car, free of charge: a search, or a trip for which
-    /// `stops_trip` is true.
+    /// Cancels what has taken the place of a lost car, free of charge: a search, or a trip for
+    /// which `stops_trip` is true.
     fn stop_replacement(
         &mut self,
         at: WallMs,

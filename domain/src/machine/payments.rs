@@ -169,7 +169,8 @@ impl Machine {
         Ok(Entity::Payment(Box::new(payment)))
     }
 
-    /// Begins the notice period of a bill. That makes no event, because its payer has just been told.
+    /// Begins the notice period of a bill. That makes no event, because its payer has just been
+    /// told.
     pub(super) fn begin_notice(&mut self, at: WallMs, id: PaymentId) -> Outcome {
         let payment = self.payments.edit(&id).ok_or(Code::PaymentNotFound)?;
         payment::begin_notice(payment, at);

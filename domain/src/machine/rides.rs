@@ -624,8 +624,8 @@ impl Machine {
     }
 }
 
-/// Prepares the meters of a new trip. One from an earlier release or from a phone gets that with its
-/// next position.
+/// Prepares the meters of a new trip. One from an earlier release or from a phone gets that with
+/// its next position.
 fn track_unseen(trip: &mut Trip, rules: Rules) {
     if rules.fills_in_by_road && !trip.state.is_over() {
         unseen::track(trip);

@@ -16,8 +16,9 @@
 //! Unpaused time ends five minutes after the car's final stop, so a late press of the button earns
 //! nothing. The only cap on the distance is the top speed times the duration.
 
-use crate::pricing::meter::{self, BLACKOUT_MS, GAP_MS, Setup, distance_mm, is_at};
-use crate::pricing::unseen;
+use crate::pricing::meter::{self, GAP_MS, Setup, is_at};
+use crate::pricing::sphere::{distance_mm, reach_mm};
+use crate::pricing::unseen::{self, BLACKOUT_MS};
 use proto::record::positions::is_coarse;
 use proto::record::rides::trail::{Blackout, Gap, Meter};
 use proto::record::rides::trip::Transition;
@@ -123,7 +124,7 @@ pub fn measure(trip: &Trip, end: End) -> Measurement {
     let moving_until =
         final_stop.map_or(until, |it| until.min(it.recorded_at.plus_ms(FINAL_STOP_MS)));
 
-    let distance_mm = whole_mm.min(meter::reach_mm(trip.top_speed_kmh, ride_ms));
+    let distance_mm = whole_mm.min(reach_mm(trip.top_speed_kmh, ride_ms));
     Measurement {
         distance_mm,
         assumed_mm: distance_mm.saturating_sub(driven_mm),

@@ -12,5 +12,6 @@ pub mod limit;
 pub mod measure;
 pub mod meter;
 pub mod repricing;
+pub(crate) mod sphere;
 pub mod surge;
 pub mod unseen;

@@ -1,21 +1,23 @@
-//! The road fills in what a [meter](super::meter) has not seen.
+//! The road fills in what a [`Meter`] has not seen.
 //!
 //! A meter bills a straight line across each *gap* of its trail, and notes the longest gaps. The
 //! proposer of End looks up the road across each, and [`excess_mm`] adds what that is longer.
 //!
 //! Between towers or near a jammer, a phone reports a wrong place for a while. The car then seems
 //! to jump there and back, faster than it can drive. The meter cannot know at the first jump which
-//! side is wrong, so it remembers its reading. If later jumps undo the first one, it is turned back,
-//! and the whole *excursion* becomes a gap. Jumps in one direction, as of a phone that catches up,
-//! undo nothing.
+//! side is wrong, so it remembers its reading. If later jumps undo the first one, it is turned
+//! back, and the whole *excursion* becomes a gap. Jumps in one direction, as of a phone that
+//! catches up, undo nothing.
 
 use crate::geo::Drive;
-use crate::pricing::meter::{BLACKOUT_MS, distance_mm, reach_mm};
+use crate::pricing::sphere::{distance_mm, reach_mm};
 use proto::Point;
 use proto::record::Trip;
 use proto::record::positions::is_coarse;
 use proto::record::rides::trail::{Bridge, Excursion, Gap, Meter, TrailPoint};
 
+/// A longer silence is a [blackout](proto::record::rides::trail::Blackout), in milliseconds.
+pub(super) const BLACKOUT_MS: u64 = 600_000;
 /// Maximum number of gaps of a trail, and so of the routes that an End searches.
 const GAPS_MAX: usize = 16;
 /// A shorter step is neither a gap nor a jump, in millimetres. Over such a distance, the noise of

@@ -60,9 +60,9 @@ pub const TRANSITIONS_MAX: usize = 208;
 /// How long a trip may go without a transition before it counts as abandoned, in milliseconds.
 const ABANDONED_AFTER_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Returns true if an open trip or late ride has had no transition for a day. That happens if the phones are
-/// lost, or if a backup has restored a trip that had since ended. Such a trip is cancelled, so that
-/// its rider and driver are free. If it had started, it leaves a [`late_ride`].
+/// Returns true if an open trip or late ride has had no transition for a day. That happens if the
+/// phones are lost, or if a backup has restored a trip that had since ended. Such a trip is
+/// cancelled, so that its rider and driver are free. If it had started, it leaves a [`late_ride`].
 pub fn is_abandoned(trip: &Trip, now: WallMs) -> bool {
     let is_old = |last: &Transition| now.since(last.at) > ABANDONED_AFTER_MS;
     let late = trip.late_ride.as_ref().map(|ride| (ride.state, &ride.transitions));

@@ -14,8 +14,8 @@ use proto::rpc::{GetTrip, LastPosition};
 use proto::{IncidentId, TripId};
 use std::sync::Arc;
 
-/// A driver who calls for help off duty is no longer where their shift has ended. So without a trip,
-/// an older position of a silent car is left out, in milliseconds.
+/// A driver who calls for help off duty is no longer where their shift has ended. So without a
+/// trip, an older position of a silent car is left out, in milliseconds.
 const AGE_WITHOUT_TRIP_MAX_MS: u64 = 60 * 60 * 1_000;
 
 const fn trail_point(car: LastPosition) -> TrailPoint {

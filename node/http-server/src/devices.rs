@@ -95,8 +95,8 @@ pub async fn check_read_at_work(http: &HttpState, principal: &Principal) -> Resu
     Box::pin(http.devices.check(device, Some(local), http.clock.mono(), ask_leader)).await
 }
 
-/// Returns true if an open stream or socket must end. It sends no message unless this node's replica
-/// shows a removal. Without a replica it is false, and a stream ends after a minute anyway.
+/// Returns true if an open stream or socket must end. It sends no message unless this node's
+/// replica shows a removal. Without a replica it is false, and a stream ends after a minute anyway.
 pub async fn ends_stream(http: &HttpState, principal: &Principal) -> bool {
     let local = principal.token().and_then(Device::of).and_then(|device| device.local_status(http));
     local == Some(DeviceStatus::Removed) && Box::pin(check_write(http, principal)).await.is_err()

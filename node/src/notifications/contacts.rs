@@ -139,12 +139,12 @@ access!(set_rider_device: RIDER | GATEWAY, Rider);
 /// The data of a push has its name in `notice`, the `booking_id`, and the `trip_id` if there is
 /// one. The names are `assigned`, `reassigned`, `arrived`, `started`, `safety_check`, `completed`,
 /// `payment_due`, `expired`, `driver_cancelled`, `searches_again`, `cancelled`, `opened`,
-/// `overdue`, `lost`, `in_earlier_car`, `no_show`, `driver_delayed`, `driver_overdue` and `replaced`. Rides for later
-/// and the desk's edits add `booked`, `booked_series`, `changed`, `changed_to_now`,
-/// `cancelled_later` and `cancelled_series`. Changes by others add `destination_changed`,
-/// `passenger_changed`, `paid_by_card_instead` and `paid_in_cash_instead`. `bill_waiting`,
-/// `bill_referred`, `bill_raised`, `objection_rejected` and `payment_due` also have the
-/// `payment_id`.
+/// `overdue`, `lost`, `in_earlier_car`, `no_show`, `driver_delayed`, `driver_overdue` and
+/// `replaced`. Rides for later and the desk's edits add `booked`, `booked_series`, `changed`,
+/// `changed_to_now`, `cancelled_later` and `cancelled_series`. Changes by others add
+/// `destination_changed`, `passenger_changed`, `paid_by_card_instead` and `paid_in_cash_instead`.
+/// `bill_waiting`, `bill_referred`, `bill_raised`, `objection_rejected` and `payment_due` also have
+/// the `payment_id`.
 #[utoipa::path(
     put,
     path = "/v1/riders/{id}/devices/{device}",

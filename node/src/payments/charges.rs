@@ -301,7 +301,8 @@ pub(crate) async fn find(
     Ok(app.router.send(request, context).await.result?.pop())
 }
 
-/// Reads the payments of a trip's bill, its raises, its late ride and its late tip, as far as they exist.
+/// Reads the payments of a trip's bill, its raises, its late ride and its late tip, as far as they
+/// exist.
 pub(crate) async fn of_trip(
     app: &App,
     context: Context,

@@ -33,8 +33,8 @@ access!(reroute: RIDER | DRIVER | GATEWAY | DISPATCHER, Trip);
 ///
 /// The change is priced as a new booking would be, with the old surge. Once the car has driven half
 /// of the quoted distance, the rates stay, and a fixed price becomes the minimum. Only the rider's
-/// own change moves the quote with which the bill is compared before it is charged. So show them the
-/// new price first, with `max_fare_minor`.
+/// own change moves the quote with which the bill is compared before it is charged. So show them
+/// the new price first, with `max_fare_minor`.
 ///
 /// If the driver has reached a stop meanwhile, or the stops were changed from another phone, the
 /// response is `STOPS_CHANGED`. It has the current ones as `route`.

@@ -2,7 +2,8 @@
 //!
 //! A driver's page sends no positions while the navigation app hides it. The sweep then removes the
 //! driver, although they will come free. So such a *silent car* is kept apart from the index. Only
-//! [`Hits::busy`](super::Hits::busy) has it, so riders wait for it, and staff see where it was last.
+//! [`Hits::busy`](super::Hits::busy) has it, so riders wait for it, and staff see where it was
+//! last.
 //!
 //! Searches skip a free driver who is silent. Waiting bookings must hear of that driver's next
 //! ping, because their own searches are up to 20 s apart.

@@ -11,7 +11,7 @@
 //! stood, the ride counts from its [`Departure`]. The way in between is a gap of the trail.
 
 use super::{Stamp, pickup};
-use crate::pricing::{measure, meter};
+use crate::pricing::{measure, meter, sphere};
 use proto::WallMs;
 use proto::record::Trip;
 use proto::record::command::{CarLocation, Stay, StepReport, TripStep};
@@ -21,8 +21,8 @@ use proto::record::rides::trail::{LivePosition, TrailPoint};
 /// car.
 pub(super) const AGE_MIN_MS: u32 = 2_000;
 /// The way before a late Start counts as if driven at this speed at least, in km/h of the straight
-/// line, and after a jam of this many milliseconds. Nobody has watched that time, and the driver may
-/// have remembered the button long after the ride.
+/// line, and after a jam of this many milliseconds. Nobody has watched that time, and the driver
+/// may have remembered the button long after the ride.
 const SPEED_MIN_KMH: u64 = 10;
 const JAM_MAX_MS: u64 = 120_000;
 
@@ -52,7 +52,7 @@ pub(super) fn departure(
     if trip.live.unseen.is_none() || !pickup::has_left(trip, point) {
         return None;
     }
-    let slowest_ms = meter::distance_mm(trip.pickup.point, point) * 36 / (10 * SPEED_MIN_KMH);
+    let slowest_ms = sphere::distance_mm(trip.pickup.point, point) * 36 / (10 * SPEED_MIN_KMH);
     let at = stay.until.max(WallMs(taken_at.0.saturating_sub(slowest_ms + JAM_MAX_MS)));
     let pressed_at = car.report.map_or(now, |report| claimed_at(trip, report, now));
     let pressed = TrailPoint { point, recorded_at: pressed_at, accuracy_m: 0 };

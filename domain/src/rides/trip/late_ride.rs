@@ -8,7 +8,7 @@
 //! A driver could invent such a ride, so its bill has a payment of its own that no rule charges.
 //! Like a raise, it enters the books only when it is collected, and is no debt while it waits.
 
-use super::{Stamp, StepInitiator, pickup};
+use super::{Stamp, StepInitiator, backdating, pickup};
 use crate::pricing::unseen;
 use proto::PaymentId;
 use proto::record::command::{CarLocation, StepReport, TripStep};
@@ -31,6 +31,15 @@ pub fn is_under_way(trip: &Trip) -> bool {
     trip.late_ride.as_ref().is_some_and(|ride| !ride.state.is_over())
 }
 
+/// Returns true if a driver's step shows that they have driven a cancelled trip. A Start without an
+/// age has only lost a race with the cancellation, and the driver sees that at once.
+pub fn is_late_report(trip: &Trip, step: &TripStep, report: Option<StepReport>) -> bool {
+    let is_late_start =
+        matches!(step, TripStep::Start { .. }) && backdating::needs_last_position(step, report);
+    let is_end = matches!(step, TripStep::End(_) | TripStep::HandOver(..));
+    pickup::was_taken_from_driver(trip) && (is_late_start || is_end)
+}
+
 /// Stores a changed result of [`as_driven`] in its trip.
 pub(crate) fn store(trip: &mut Trip, ride: Trip) {
     let Trip { state, transitions, bill, collection, review, .. } = ride;
@@ -41,8 +50,8 @@ pub(crate) fn store(trip: &mut Trip, ride: Trip) {
     (trip.route, trip.handover) = (ride.route, ride.handover);
 }
 
-/// Returns the ride to which a driver's step of a cancelled trip applies. `None` if the step neither
-/// continues a late ride, nor shows that there is one.
+/// Returns the ride to which a driver's step of a cancelled trip applies. `None` if the step
+/// neither continues a late ride, nor shows that there is one.
 pub(crate) fn resume(
     trip: &Trip,
     step: &TripStep,
@@ -57,7 +66,7 @@ pub(crate) fn resume(
         );
         return as_driven(trip).filter(|_| is_ride_step);
     }
-    if !pickup::is_late_report(trip, step, report) {
+    if !is_late_report(trip, step, report) {
         return None;
     }
     // The payer's consent takes the place of the PIN.
@@ -70,7 +79,8 @@ pub(crate) fn resume(
     Some(ride)
 }
 
-/// Starts a ride of which only the End is known: at the pickup, and its quoted time before that End.
+/// Starts a ride of which only the End is known: at the pickup, and its quoted time before that
+/// End.
 fn start_as_quoted(ride: &mut Trip, end: StepReport, stamp: Stamp) {
     let quoted_ms = ride.quote.estimate.map_or(u32::MAX, |it| it.duration_s.saturating_mul(1_000));
     let point = (!ride.pickup.is_approximate).then_some(ride.pickup.point);

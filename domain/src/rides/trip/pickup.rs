@@ -17,7 +17,7 @@
 use crate::geo::distance_m;
 use crate::pricing::fare::DRIVER_LATE_MS;
 use crate::replay::Rules;
-use proto::record::command::{Stay, StepReport, TripStep};
+use proto::record::command::Stay;
 use proto::record::events::event::EventKind;
 use proto::record::positions::is_coarse;
 use proto::record::rides::trip::{PickupNotes, PickupObservation, Transition};
@@ -75,15 +75,6 @@ pub fn is_overdue(trip: &Trip, is_silent: bool, has_arrived: bool, now: WallMs) 
 pub fn may_have_rider(trip: &Trip) -> bool {
     let was_late = trip.transitions.last().is_some_and(|last| last.at >= trip.spec.pickup_by);
     reached_at(trip).is_some() || was_late
-}
-
-/// Returns true if a driver's step shows that they have driven a cancelled trip. A Start without an
-/// age has only lost a race with the cancellation, and the driver sees that at once.
-pub fn is_late_report(trip: &Trip, step: &TripStep, report: Option<StepReport>) -> bool {
-    let is_late_start = matches!(step, TripStep::Start { .. })
-        && super::backdating::needs_last_position(step, report);
-    let is_end = matches!(step, TripStep::End(_) | TripStep::HandOver(..));
-    was_taken_from_driver(trip) && (is_late_start || is_end)
 }
 
 /// Returns true if a trip is cancelled, and its driver may not know of that.
