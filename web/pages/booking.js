@@ -166,8 +166,8 @@ async function read(id, signal, car) {
             ? await maybe(get(url('/v1/trips/{id}/receipt', { id: trip.trip_id }), { signal }))
             : null;
     // The receipt knows whether a late ride has taken the place of a fee.
-    const id = (receipt ?? trip)?.payment_id;
-    const payment = id ? await maybe(get(url('/v1/payments/{id}', { id }), { signal })) : null;
+    const paid = (receipt ?? trip)?.payment_id;
+    const payment = paid ? await maybe(get(url('/v1/payments/{id}', { id: paid }), { signal })) : null;
     const last = trip?.current_location;
     const phone = rider?.phone ?? null;
     return { booking, trip, explanation, receipt, payment, trail, phone, car: last ? pointOf(last) : car };
