@@ -138,11 +138,17 @@ impl Release {
         let unpacked = tempfile::tempdir().unwrap();
         let cluster = self.start(unpacked.path(), &[]).await;
         assert_serves(&cluster, &expected).await;
-        if self.0.ends_with("0.3.0") {
-            corrections::assert_tax_follows(&cluster).await;
-        }
         cluster.wait_for_equal_replicas().await;
         drop(cluster);
+
+        if self.0.ends_with("0.3.0") {
+            let copy = tempfile::tempdir().unwrap();
+            let mut cluster = self.start(copy.path(), &[]).await;
+            // These nodes report that they lack the card provider of the bill that gets settled.
+            (1..=3).for_each(|node| cluster.allow_error_logs(node));
+            corrections::assert_tax_follows(&cluster).await;
+            cluster.wait_for_equal_replicas().await;
+        }
 
         let mut cluster = self.cluster(1, &[]).await;
         let [backup, data] =

@@ -15,7 +15,7 @@ const COS_ONE: i64 = 1 << 30;
 
 /// Returns how far a car gets at the top speed in a time, in millimetres. A top speed of 0 is no
 /// limit.
-pub fn reach_mm(top_speed_kmh: u32, within_ms: u64) -> u64 {
+pub(crate) fn reach_mm(top_speed_kmh: u32, within_ms: u64) -> u64 {
     match top_speed_kmh {
         0 => u64::MAX,
         // One km/h is 1/3.6 millimetres a millisecond.

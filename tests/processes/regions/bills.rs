@@ -58,8 +58,10 @@ impl Ride {
 async fn a_lost_region_pays_its_wallet_rides_once_and_leaves_its_rides_for_later() {
     let mut regions = Regions::start().await;
     allow_rides_for_later(&regions.one).await;
-    regions.one.set_policy(json!({ "top_speed_kmh": 0, "tariff.cancel_free_ms": 0 })).await;
     let (one, two) = (regions.one.at(1), regions.two.at(1));
+    let mut tariff = one.read("/v1/policy").await["policy"]["tariff"].take();
+    tariff["cancel_free_ms"] = json!(0);
+    regions.one.set_policy(json!({ "top_speed_kmh": 0, "tariff": tariff })).await;
     let cleo = one.rider("cleo").await;
     let [kept, cancelled] = [1, 5].map(|hours| opening_in(hours * 3_600_000, "CASH"));
     let [kept, cancelled] =
