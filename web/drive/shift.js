@@ -150,7 +150,8 @@ function take(sent) {
     trip.rider.name ||= t('Passenger');
     const known = jobOf(trip.trip_id);
     // The steps that still wait may turn a cancellation into a late ride.
-    if (known && trip.status === 'CANCELLED' && stepsOf(trip, pendingSteps()).length) return known;
+    if (known && trip.status === 'CANCELLED' && stepsOf(trip, pendingSteps()).some(isPredictable))
+        return known;
     const steps = trip.transitions.length - (known?.trip.transitions.length ?? 0);
     const job = known ?? { trip, steps: [] };
     if (!known) shift.jobs.push(job);

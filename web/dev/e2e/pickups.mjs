@@ -21,6 +21,7 @@ await scenario({}, async (stage) => {
     await first.click('Navigate');
     await first.see('Navigate anyway');
     await first.audit('drive-navigate');
+    await first.click('Close');
     await rider.see('Dee is on the way');
     await first.offline(true);
 
