@@ -135,8 +135,8 @@ async function cancelInDeadZone(stage, driver, rider, dee, { token }) {
     await driver.offline(true);
     await driver.click('Start the ride');
     await driver.see('Drop off Ada');
+    await rider.click('Done');
     await rider.open('/ride/');
-    if (await rider.run('return document.body.innerText.includes("Done")')) await rider.click('Done');
     for (const label of ['Cancel', 'Yes, cancel']) await rider.click(label);
     await rider.see('Booking cancelled');
     for (const north_m of [120, 160]) await recordAt(driver, fromStation(north_m, 40));
