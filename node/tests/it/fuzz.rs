@@ -315,6 +315,7 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     let payment = trip.replace("trp_", "pay_");
     let back = json!({ "return_url": "https://taxi.example/ride/" });
     add("POST", "/v1/payment-link/pay".into(), &nobody, back.clone());
+    add("POST", "/v1/payment-link/checkout".into(), &nobody, back.clone());
     add("POST", format!("/v1/payments/{payment}/pay"), &r, back.clone());
     add("POST", format!("/v1/riders/{rider}/card/checkout"), &r, back);
     add("PUT", format!("/v1/riders/{rider}/card"), &r, json!({ "setup": "seti_1" }));
