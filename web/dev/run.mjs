@@ -16,6 +16,7 @@ const DEMOS = ['demo-kills', 'accessibility', 'demo-osm', 'demo-visitor'];
 const LONGEST = [
     // With HANSOM_FULL=1 it takes eight minutes.
     'phones-locked',
+    'phones-offline',
     'phones-kinds',
     'countries',
     'pickups',

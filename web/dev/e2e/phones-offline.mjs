@@ -135,7 +135,6 @@ async function cancelInDeadZone(stage, driver, rider, dee, { token }) {
     await driver.offline(true);
     await driver.click('Start the ride');
     await driver.see('Drop off Ada');
-    await rider.click('Done');
     await rider.open('/ride/');
     for (const label of ['Cancel', 'Yes, cancel']) await rider.click(label);
     await rider.see('Booking cancelled');
@@ -205,6 +204,7 @@ await scenario({ settings }, async (stage) => {
     await rider.see('An agent is helping you');
     await stage.api('POST', `/v1/sos/${incident_id}/close`, { taps });
     await rider.gone('An agent is helping you');
+    await rider.click('Close');
 
     await driver.see('No connection');
     await driver.until('Date.now() - localStorage["hansom.drive.sent"] > 11_000');
