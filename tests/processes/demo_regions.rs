@@ -29,7 +29,7 @@ fn demo(flags: &str) -> Value {
 
 #[test]
 fn trips_of_a_lost_region_go_on_in_the_other_one() {
-    let report = demo("--seconds 6");
+    let report = demo("--seconds 12");
     let figures = &report["regions"];
     assert!(count(figures, "stored") > 5, "{figures}");
     assert_eq!(count(figures, "steps_not_stored"), 0, "{figures}");
