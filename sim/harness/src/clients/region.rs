@@ -5,7 +5,6 @@
 //! once, which is the harder case.
 
 use crate::clients::addresses::NodeAddresses;
-use crate::clients::counters::Counter;
 use crate::history::{History, Operation, PhoneObservation};
 use crate::rounding::saturating_round;
 use api::Regions;
@@ -13,7 +12,7 @@ use api::client::{BuildError, Client, Config, RegionPolicy};
 use parking_lot::Mutex;
 use proto::units::Clock;
 use proto::{BookingId, DriverId, TripId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -41,13 +40,13 @@ pub struct ActiveRegion {
     number: watch::Sender<u16>,
     /// Makes all phones run an exchange. Real ones do so each minute, and a drill here is shorter.
     pub drills: watch::Sender<()>,
-    /// Number of phones that have not arrived in this region because they are silent.
-    pub(crate) silent_phones: Counter,
+    /// The drivers whose phones have not arrived in this region because they are silent.
+    pub(crate) silent_phones: Mutex<BTreeSet<DriverId>>,
     /// Number of trips that wait until the region is lost, so that all are under way at once. 0 in
     /// other runs.
     crowd: usize,
-    /// Bookings that have found a driver. A rider's app would know it from its stream.
-    with_driver: Mutex<BTreeSet<BookingId>>,
+    /// The driver that each booking has found. A rider's app would know it from its stream.
+    with_driver: Mutex<BTreeMap<BookingId, DriverId>>,
 }
 
 impl ActiveRegion {
@@ -56,7 +55,7 @@ impl ActiveRegion {
         Self {
             number: watch::Sender::new(FIRST_REGION),
             drills: watch::Sender::new(()),
-            silent_phones: Counter::default(),
+            silent_phones: Mutex::default(),
             crowd,
             with_driver: Mutex::default(),
         }
@@ -88,13 +87,19 @@ impl ActiveRegion {
     }
 
     /// Notes that a booking has a driver.
-    pub(crate) fn found_driver(&self, booking: BookingId) {
-        self.with_driver.lock().insert(booking);
+    pub(crate) fn found_driver(&self, booking: BookingId, driver: DriverId) {
+        self.with_driver.lock().insert(booking, driver);
     }
 
     /// Whether a driver has accepted the booking.
     pub(crate) fn has_driver(&self, booking: BookingId) -> bool {
-        self.with_driver.lock().contains(&booking)
+        self.with_driver.lock().contains_key(&booking)
+    }
+
+    /// Whether the phone that must bring a booking's trip to this region is silent.
+    pub(crate) fn has_silent_driver(&self, booking: BookingId) -> bool {
+        let driver = self.with_driver.lock().get(&booking).copied();
+        driver.is_some_and(|driver| self.silent_phones.lock().contains(&driver))
     }
 
     /// How long a rider waits until their trip appears in the next region, in milliseconds.

@@ -145,7 +145,7 @@ async fn ride_once(
                     pause = PollInterval::after_cancellation(pause);
                 }
                 // Real riders wait for a minute, which is longer than any silence here.
-                if region.silent_phones.get() > 0 {
+                if region.has_silent_driver(booking) {
                     missing_since = Some(now);
                 }
                 let waited_ms = now.since(*missing_since.get_or_insert(now));

@@ -28,9 +28,9 @@ pub(super) async fn arrive(
 ) {
     let region = context.region.number();
     tokio::time::sleep(rng.ms(0..context.habits.moves_within_ms + 1)).await;
-    context.region.silent_phones.inc();
+    context.region.silent_phones.lock().insert(me.id);
     me.wait_for_signal().await;
-    context.region.silent_phones.dec();
+    context.region.silent_phones.lock().remove(&me.id);
     for _ in 0..TRIES_MAX {
         let Err(requested) = me.copies.sync_trips(context, me.id).await else { break };
         pause(requested, rng).await;

@@ -438,7 +438,7 @@ async fn adopt_trip(
 /// cluster.
 fn take_trip(context: &ClientContext, me: &DriverState, trip: Trip, jobs: &mpsc::Sender<Trip>) {
     if me.is_new_trip(trip.trip_id) {
-        context.region.found_driver(trip.booking_id);
+        context.region.found_driver(trip.booking_id, me.id);
         let stops = trip.itinerary.iter().flat_map(|itinerary| &itinerary.stops);
         let order: Vec<_> = stops.filter_map(|stop| Some((stop.trip_id?, stop.action))).collect();
         let _full = jobs.try_send(trip);
