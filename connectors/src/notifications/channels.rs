@@ -14,13 +14,14 @@ use super::{Channel, Delivered, Failed, Notification, Recipient};
 use arc_swap::ArcSwap;
 use domain::policy::tenants::Tenants;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::quota::{Holder, Shares};
 use proto::record::Phone;
 use proto::record::notifications::{Device, DeviceKind};
 use proto::units::Clock;
 use proto::{Scope, Tenancy};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -188,6 +189,8 @@ impl Adapters {
 /// The services in use. Their secrets exist only in the configuration and in memory.
 pub struct Channels {
     adapters: ArcSwap<Adapters>,
+    /// The tenants whose mails keep their own queue, although their server was removed.
+    kept_queues: Mutex<BTreeSet<String>>,
     clock: Arc<dyn Clock>,
 }
 
@@ -200,7 +203,7 @@ impl fmt::Debug for Channels {
 impl Channels {
     /// Returns a list without services.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { adapters: ArcSwap::default(), clock }
+        Self { adapters: ArcSwap::default(), kept_queues: Mutex::default(), clock }
     }
 
     /// Checks the settings. Their services are used once the result is called.
@@ -222,11 +225,17 @@ impl Channels {
         self.adapters.load().of(tenant, service).has(service)
     }
 
-    /// Returns the names of the tenants that have a mail server of their own.
-    pub fn tenants_with_mail(&self) -> Vec<String> {
+    /// Returns the names of the tenants whose mails wait in a queue of their own: those that have
+    /// their own server, or had one.
+    pub fn tenants_with_mail_queue(&self) -> BTreeSet<String> {
         let adapters = self.adapters.load();
         let own = adapters.tenants.iter().filter(|(_, own)| own.has(Service::Mail));
-        own.map(|(name, _)| name.clone()).collect()
+        own.map(|(name, _)| name).chain(&*self.kept_queues.lock()).cloned().collect()
+    }
+
+    /// Keeps the queue of a tenant whose server was removed. The platform's server takes its mails.
+    pub fn keep_mail_queue(&self, tenant: &str) {
+        self.kept_queues.lock().insert(tenant.to_owned());
     }
 
     /// Returns true if the platform or any tenant has this service.

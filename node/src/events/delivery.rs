@@ -1,5 +1,6 @@
 //! Sends the messages of one partition to one sink, one delivery after another.
 
+use super::Sinks;
 use super::feed::{Feed, mark};
 use super::sender::{ErrorAction, Sender};
 use arc_swap::ArcSwap;
@@ -38,6 +39,7 @@ const WARN_INTERVAL_MS: u64 = 60_000;
 /// What all deliveries of a node share.
 #[derive(Clone)]
 pub(crate) struct DeliveryDeps {
+    pub(crate) sinks: Arc<Sinks>,
     pub(crate) feed: Feed,
     pub(crate) ledger: Replicated,
     pub(crate) tenants: Arc<ArcSwap<Tenants>>,

@@ -78,6 +78,7 @@ impl Outbox {
         let clock = Arc::clone(&self.clock);
         let metrics = Arc::clone(&self.metrics);
         let deps = DeliveryDeps {
+            sinks: Arc::clone(&self.sinks),
             tenants: Arc::clone(&self.tenants),
             feed: Feed::new(partitions),
             ledger: self.ledger.clone(),

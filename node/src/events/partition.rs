@@ -110,6 +110,11 @@ impl Partition {
         let stored = self.deps.feed.partitions().ledger().read(self.group, key).await?;
         let stored: Cursors =
             stored.map(|bytes| codec::decode(&bytes)).transpose()?.unwrap_or_default();
+        let is_target = |name: &String| self.targets.iter().any(|(it, _)| it.name == *name);
+        let unused = stored.sinks.keys().filter(|name| !is_target(name));
+        for tenant in unused.filter_map(|name| name.strip_prefix(TENANT_MAIL)) {
+            self.deps.sinks.keep_receipts_of(tenant);
+        }
         self.reconcile_deliveries(&stored);
         let moves = self.cursor_updates(&stored)?;
         if moves.is_empty() {

@@ -1,6 +1,7 @@
 //! Receipts by mail on a platform whose tenant has a mail server of its own.
 
 use crate::firm::Firm;
+use crate::support::Disks;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -59,7 +60,7 @@ impl MailServer {
 }
 
 #[tokio::test]
-async fn the_mails_of_a_tenant_wait_for_its_login_and_delay_no_others() {
+async fn the_mails_of_a_tenant_wait_for_its_login_delay_no_others_and_outlast_its_server() {
     let [(shared, shared_at), (own, own_at)] =
         [MailServer::start().await, MailServer::start().await];
     own.refuses_login.store(true, SeqCst);
@@ -69,7 +70,9 @@ async fn the_mails_of_a_tenant_wait_for_its_login_and_delay_no_others() {
         )
     };
     let mails = [mail("channels.mail", shared_at), mail("channels.tenants.birch.mail", own_at)];
-    let firm = Firm::open(&format!("--tenants --partitions 1 {}", mails.join(" "))).await;
+    let flags = |mails: &[String]| format!("--tenants --partitions 1 {}", mails.join(" "));
+    let disks = Disks::default();
+    let firm = Firm::open_on(&disks, 1, &flags(&mails)).await;
     let platform = firm.platform_operator();
     let tenants = json!({ "amber": { "number": 1 }, "birch": { "number": 2 } });
     platform.set_document("tenants", 0, &tenants).await.ok();
@@ -88,8 +91,9 @@ async fn the_mails_of_a_tenant_wait_for_its_login_and_delay_no_others() {
             office.register_driver("dee", json!({ "city_id": city })).await.text("driver_id");
         office.go_online(&driver, SQUARE).await;
         office.ride(&rider, &driver, &booking_body(SQUARE)).await.step(&["start", "end"]).await;
+        (rider, driver)
     };
-    ride_in(2, "birch").await;
+    let people = ride_in(2, "birch").await;
     ride_in(1, "amber").await;
     until("the other tenant's mail has arrived", async || shared.mails.load(SeqCst) == 1).await;
 
@@ -104,5 +108,20 @@ async fn the_mails_of_a_tenant_wait_for_its_login_and_delay_no_others() {
     own.refuses_login.store(false, SeqCst);
     until("the tenant's mail has arrived", async || own.mails.load(SeqCst) == 1).await;
     assert_eq!((state().await["dead_letters"].take(), shared.mails.load(SeqCst)), (json!([]), 1));
+
+    own.refuses_login.store(true, SeqCst);
+    let office = firm.user_in("birch", "operator", "olga");
+    let (rider, driver) = people;
+    office.wait_until_free(&driver).await;
+    office.go_online(&driver, SQUARE).await;
+    office.ride(&rider, &driver, &booking_body(SQUARE)).await.step(&["start", "end"]).await;
+    until("the mail waits", async || state().await["error"].is_string()).await;
+    firm.node.stop().await;
+    let firm = Firm::open_on(&disks, 2, &flags(&mails[..1])).await;
+    let has_caught_up = async || {
+        let sink = firm.platform_operator().get("/v1/sinks/mail.birch").await.json;
+        sink["partitions"][0]["lag_ms"] == 0 && shared.mails.load(SeqCst) > 1
+    };
+    until("the platform's server has sent it", has_caught_up).await;
     firm.node.stop().await;
 }

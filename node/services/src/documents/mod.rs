@@ -27,6 +27,7 @@ use domain::policy::tenants::Tenants;
 use ledger::Refused;
 use ledger::replicated::{ChangeRejected, Document, NewDocument, Replicated};
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::CityId;
 use proto::{RegionId, Tenancy, WallMs};
 use serde_json::{Map, Value};
@@ -357,6 +358,12 @@ impl Documents {
 
     /// Checks and stores a change. Returns once this node has it, or a second later.
     pub async fn set(&self, name: &str, edit: Edit) -> Result<Document, Refusal> {
+        let mut rules = edit.body["rules"].as_array().into_iter().flatten();
+        if rules.any(|rule| !rule["where"]["dates"].is_null())
+            && self.0.ledger.watch_cluster_info().borrow().cluster.level < Level::FOURTH
+        {
+            return Err(Refusal::new(Code::NotReady, "rules can have dates from feature level 4"));
+        }
         self.store(self.validate_edit(name, edit)?).await
     }
 

@@ -4,7 +4,7 @@
 //! the same `Message-ID`.
 //!
 //! A tenant's own server has a sink of its own, so its mails wait for it as long, and delay nobody
-//! else's.
+//! else's. That sink outlasts the server, and then sends through the platform's.
 //!
 //! # Not done
 //!
@@ -83,7 +83,7 @@ impl Receipts {
         }
         let Notifier { ledger, channels, .. } = &*self.notifier;
         ledger.watch_cluster_info().borrow().cluster.level < Level::FOURTH
-            || tenant.is_none_or(|name| !channels.tenants_with_mail().contains(name))
+            || tenant.is_none_or(|name| !channels.tenants_with_mail_queue().contains(name))
     }
 
     /// Sends the mail of an event. Most events have none.
