@@ -8,6 +8,7 @@
 use super::Machine;
 use super::tag_index::TagIndex;
 use crate::admin::{desk, listing};
+use crate::people::passengers::Number;
 use crate::people::search::{PersonMatcher, PhoneSuffix, plate_hash};
 use crate::rides::booking::{promise, transfer};
 use proto::record::admin::desk::JobQuery;
@@ -20,7 +21,7 @@ use std::collections::BTreeSet;
 use std::iter;
 
 pub(super) type DriverIndex = TagIndex<DriverTag, u64, 5>;
-pub(super) type BookingIndex = TagIndex<BookingTag, u128, 3>;
+pub(super) type BookingIndex = TagIndex<BookingTag, u128, 4>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum DriverTag {
@@ -42,6 +43,8 @@ pub(super) enum BookingTag {
     /// A booking whose search has not begun, and that is promised to this driver.
     Promised(DriverId),
     Rider(RiderId),
+    /// The [bucket](Number::bucket) of its passenger's phone number.
+    Passenger(u16),
 }
 
 fn call_sign_tag(call_sign: &str) -> DriverTag {
@@ -58,7 +61,7 @@ pub(super) fn driver_tags(driver: &Driver) -> [Option<DriverTag>; 5] {
     ]
 }
 
-pub(super) fn booking_tags(booking: &Booking) -> [Option<BookingTag>; 3] {
+pub(super) fn booking_tags(booking: &Booking) -> [Option<BookingTag>; 4] {
     let is_scheduled = booking.state == BookingState::Scheduled;
     let phase = match booking.pickup_at() {
         Some(at) if is_scheduled && transfer::leaving_to(booking).is_none() => {
@@ -67,7 +70,12 @@ pub(super) fn booking_tags(booking: &Booking) -> [Option<BookingTag>; 3] {
         Some(_) | None => BookingTag::Current,
     };
     let promised = promise::holder(booking).filter(|_| is_scheduled);
-    [Some(phase), promised.map(BookingTag::Promised), Some(BookingTag::Rider(booking.rider))]
+    [
+        Some(phase),
+        promised.map(BookingTag::Promised),
+        Some(BookingTag::Rider(booking.rider)),
+        Number::of(booking).map(|number| BookingTag::Passenger(number.bucket())),
+    ]
 }
 
 /// The tag that all rows of a list have.
@@ -175,7 +183,17 @@ impl Machine {
 
     /// Returns the live bookings of a rider, except any that the current command has created.
     pub(super) fn bookings_of(&self, rider: RiderId) -> impl Iterator<Item = &Booking> {
-        let ids = self.booking_index.with(BookingTag::Rider(rider), 0);
+        self.tagged_bookings(BookingTag::Rider(rider))
+    }
+
+    /// Returns the live bookings for a passenger, from any booker.
+    pub(super) fn bookings_for(&self, passenger: &Number) -> impl Iterator<Item = &Booking> {
+        let candidates = self.tagged_bookings(BookingTag::Passenger(passenger.bucket()));
+        candidates.filter(move |booking| Number::of(booking).as_ref() == Some(passenger))
+    }
+
+    fn tagged_bookings(&self, tag: BookingTag) -> impl Iterator<Item = &Booking> {
+        let ids = self.booking_index.with(tag, 0);
         ids.filter_map(|raw| self.bookings.get(&BookingId::from_raw(raw)))
     }
 

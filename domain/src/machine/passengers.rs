@@ -8,7 +8,7 @@ use proto::cipher::Secret;
 use proto::record::command::{Entity, Outcome};
 use proto::record::people::passengers::{PassengerId, PassengerSecret};
 use proto::record::{Booking, Key, Phone, Trip};
-use proto::{BookingId, RiderId, Scope};
+use proto::{BookingId, RiderId, Scope, WallMs};
 
 /// Returns true if the passenger of a booking has one of these numbers.
 fn has_passenger(booking: &Booking, numbers: &[Number]) -> bool {
@@ -34,7 +34,8 @@ impl Machine {
             {
                 let secret = random.derive(&key.to_bytes());
                 let passenger = number.id(booking.rider, &secret);
-                self.passengers.insert(passenger, PassengerSecret { secret, rides: Vec::new() });
+                let new = PassengerSecret { secret, rides: Vec::new(), used_at: effects.time.at };
+                self.passengers.insert(passenger, new);
             }
         }
     }
@@ -43,6 +44,7 @@ impl Machine {
     /// is one.
     pub(super) fn seal_passenger(
         &mut self,
+        at: WallMs,
         booking: &Booking,
         mut trips: Vec<Trip>,
     ) -> Vec<(Key, Vec<u8>)> {
@@ -50,7 +52,9 @@ impl Machine {
         let id = Number::of(booking)
             .and_then(|number| self.passenger_ids(&number, Some(booking.rider)).pop());
         let Some(id) = id else { return records };
-        let PassengerSecret { secret, rides } = self.passengers.edit(&id).expect("it was found");
+        let PassengerSecret { secret, rides, used_at } =
+            self.passengers.edit(&id).expect("it was found");
+        *used_at = at.max(*used_at);
         rides.push(booking.id);
         rides.drain(..rides.len().saturating_sub(RIDES_MAX));
 
@@ -70,8 +74,7 @@ impl Machine {
     pub fn passenger_records(&self, scope: Scope, numbers: &[Phone]) -> Vec<Key> {
         let numbers = Vec::from_iter(numbers.iter().map(Number::new));
         let secrets = numbers.iter().flat_map(|number| self.passenger_ids(number, None));
-        // The live bookings are few beside the riders, and this search is rare.
-        let live = self.bookings.values().filter(|booking| has_passenger(booking, &numbers));
+        let live = numbers.iter().flat_map(|number| self.bookings_for(number));
         let keys = secrets.map(Key::Passenger).chain(live.map(|booking| Key::Booking(booking.id)));
         keys.filter(|key| scope.owns(key.slot())).collect()
     }
@@ -100,8 +103,21 @@ impl Machine {
 
     /// Deletes the secrets of all passengers of a rider who is erased.
     pub(super) fn erase_passengers_of(&mut self, booker: RiderId) {
-        let own = self.passengers.keys().copied().filter(|id| id.booker == booker);
+        let own = passengers::possible_ids_of(booker).flat_map(|ids| self.passengers.keys_in(ids));
         for id in own.collect::<Vec<_>>() {
+            self.passengers.remove(&id);
+        }
+    }
+
+    /// Deletes the secrets that were last used before `limit`, unless a live booking will need one.
+    pub(super) fn expire_passengers(&mut self, limit: WallMs) {
+        let is_needed = |id: &PassengerId, secret: &Secret| {
+            let mut numbers = self.bookings_of(id.booker).filter_map(Number::of);
+            numbers.any(|it| it.bucket() == id.bucket && it.id(id.booker, secret) == *id)
+        };
+        let old = self.passengers.iter().filter(|(_, it)| it.used_at < limit);
+        let expired = old.filter(|(id, it)| !is_needed(id, &it.secret)).map(|(id, _)| *id);
+        for id in expired.collect::<Vec<_>>() {
             self.passengers.remove(&id);
         }
     }

@@ -321,9 +321,10 @@ impl StateMachine for Machine {
         passengers::open(key, value, |id| self.passengers.get(&id).map(|it| it.secret.clone()))
     }
 
-    fn sweep(&mut self, time: LogTime, level: Level) -> Applied {
+    fn sweep(&mut self, time: LogTime, level: Level, rides_from: WallMs) -> Applied {
         let mut effects = Effects { time, rules: Rules::at(level), ..Effects::default() };
         self.sweep_expired(&mut effects);
+        self.expire_passengers(rides_from);
         self.applied(Some(Vec::new()), effects)
     }
 }

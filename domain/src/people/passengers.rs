@@ -2,7 +2,8 @@
 //!
 //! An archived ride never changes, and its booker keeps it. So it is stored twice: sealed with a
 //! secret for the passenger's phone number, and without the passenger. An erasure deletes that
-//! secret, and the second copy is read from then on.
+//! secret, and the second copy is read from then on. The secret also tells whether a number has
+//! ridden, so it is deleted when its last ride expires.
 
 use super::search;
 use proto::cipher::Secret;
@@ -15,7 +16,7 @@ use std::ops::RangeInclusive;
 /// How many rides of one booker a search finds for a passenger: the newest. An erasure covers all.
 pub(crate) const RIDES_MAX: usize = 2_000;
 /// A bucket tells 12 of a number's 33 bits, and a search tries one record in 4,096.
-const BUCKETS: u64 = 4_096;
+const BUCKETS: u16 = 4_096;
 /// The first byte of a [`PassengerRecord`]. It differs from that of all other archived values.
 const HAS_PASSENGER: u8 = 0xe3;
 
@@ -43,18 +44,30 @@ impl Number {
 
     /// Returns the ids that this number may have, with one booker or with any.
     pub(crate) fn possible_ids(&self, booker: Option<RiderId>) -> RangeInclusive<PassengerId> {
-        let bucket = self.bucket();
-        let bound = |raw| PassengerId {
-            bucket,
-            booker: booker.unwrap_or(RiderId::from_raw(raw)),
-            number_hash: raw,
-        };
-        bound(0)..=bound(u64::MAX)
+        ids_in(self.bucket(), booker)
     }
 
-    fn bucket(&self) -> u16 {
-        u16::try_from(frozen_hash(self.0.as_bytes()) % BUCKETS).expect("there are few buckets")
+    /// Returns a few bits of a hash of the number.
+    pub(crate) fn bucket(&self) -> u16 {
+        let bucket = frozen_hash(self.0.as_bytes()) % u64::from(BUCKETS);
+        u16::try_from(bucket).expect("there are few buckets")
     }
+}
+
+/// Returns the ids that the passengers of a booker may have.
+pub(crate) fn possible_ids_of(
+    booker: RiderId,
+) -> impl Iterator<Item = RangeInclusive<PassengerId>> {
+    (0..BUCKETS).map(move |bucket| ids_in(bucket, Some(booker)))
+}
+
+fn ids_in(bucket: u16, booker: Option<RiderId>) -> RangeInclusive<PassengerId> {
+    let bound = |raw| PassengerId {
+        bucket,
+        booker: booker.unwrap_or(RiderId::from_raw(raw)),
+        number_hash: raw,
+    };
+    bound(0)..=bound(u64::MAX)
 }
 
 /// Removes the passenger's name and number, and the note for the driver, which may describe them.

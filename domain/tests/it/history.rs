@@ -173,7 +173,7 @@ fn a_restored_partition_lets_the_same_bookings_leave() {
 fn a_key_gets_the_same_response_long_after_what_it_was_about_has_left() {
     let mut partition = Partition::new();
     partition.create(1);
-    let idempotency = Some(Idempotency { key: 7, body: 1 });
+    let idempotency = Some(Idempotency { key: 7, body: 1, version: None });
     let booking = booking_id(1);
     let command = samples::cancel_booking(booking, Initiator::Rider, "");
     let proposal = codec::encode(&Proposal::new(idempotency, command));
@@ -192,7 +192,7 @@ fn a_key_gets_the_same_response_long_after_what_it_was_about_has_left() {
 #[test]
 fn a_command_is_not_applied_again_when_its_response_leaves_while_the_repeat_is_on_its_way() {
     let mut partition = Partition::new();
-    let idempotency = Some(Idempotency { key: 8, body: 1 });
+    let idempotency = Some(Idempotency { key: 8, body: 1, version: None });
     let searched_until = Some(partition.now);
     let create =
         |n| codec::encode(&Proposal { idempotency, command: new(n), searched_until, secret: None });

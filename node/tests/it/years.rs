@@ -161,7 +161,7 @@ impl SingleNodeLedger {
             rider,
             draft: Ok(samples::draft(details, samples::terms())),
         };
-        self.propose(Some(Idempotency { key: n, body: 1 }), create).await.unwrap();
+        self.propose(Some(Idempotency { key: n, body: 1, version: None }), create).await.unwrap();
         let record = self.read(Key::Driver(driver)).await.unwrap();
         let own_card = codec::decode::<proto::record::Driver>(&record).unwrap().card();
         for mut command in samples::ride(&offer, trip) {

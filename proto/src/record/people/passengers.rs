@@ -3,6 +3,7 @@
 
 use crate::cipher::Secret;
 use crate::ids::{BookingId, RiderId};
+use crate::units::WallMs;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,8 @@ pub struct PassengerSecret {
     pub secret: Secret,
     /// The archived bookings that it seals, oldest first.
     pub rides: Vec<BookingId>,
+    /// When it was made, or has last sealed a ride.
+    pub used_at: WallMs,
 }
 
 /// An archived booking or trip that has a passenger. The booker's secret seals it once more.

@@ -14,7 +14,8 @@
 //! * The desk's jobs include the rides of the next 24 hours, up to the size of its list. The rides
 //!   for later of this test are next week.
 //! * Snapshots, backups and the daily resend to another region exist to copy every record.
-//! * The hourly sweep reads the tombstones of erased people, which expire.
+//! * The hourly sweep reads the tombstones of erased people and the secrets of passengers, which
+//!   expire.
 //! * A new leader reads the drivers of its partition once, and the correction of a wrong clock
 //!   changes all drivers and bookings. Neither happens on a normal day.
 //!
