@@ -76,7 +76,7 @@ pub fn measure(trip: &Trip, end: End) -> Measurement {
     let is_broken_off = trip.ending.as_ref().is_some_and(|ending| ending.is_broken_off);
     let destination = trip.dropoff().filter(|_| !is_broken_off).map(|place| place.point);
     let last_seen = trail.meter.anchor.map(|fix| fix.point);
-    let has_arrived = destination.zip(end.point.or(last_seen)).is_some_and(|(a, b)| is_at(a, b));
+    let has_arrived = destination.zip(trail.end.or(last_seen)).is_some_and(|(a, b)| is_at(a, b));
 
     // The phone was alive whenever either trail has a sign of it.
     let mut heard_at = upload.heard_at.max(live.heard_at);
@@ -164,6 +164,8 @@ fn billed_until(
 struct Reading {
     meter: Meter,
     distance_mm: u64,
+    /// Where the ride has ended, after the correction of a wrong position.
+    end: Option<Point>,
     /// The time of the last ping or point.
     heard_at: Option<WallMs>,
     /// Whether the meter has counted fixes from after an end that arrived late.
@@ -175,12 +177,16 @@ impl Reading {
         let mut meter = meter.clone();
         meter::flush(&mut meter, end.is_late.then_some(end.at), setup);
         let heard_at = meter.heard_at;
-        meter::close(&mut meter, end.at, end.point, setup);
+        let mut point = end.point;
+        if let Some((point, destination)) = point.as_mut().zip(trip.dropoff()) {
+            *point = unseen::correct_end(&mut meter, *point, destination.point);
+        }
+        meter::close(&mut meter, end.at, point, setup);
         let has_run_on = end.is_late && meter.anchor.is_some_and(|fix| fix.recorded_at > end.at);
         // A meter cannot be turned back, so the quote bounds one that has run on.
-        let max_mm = if has_run_on { quoted_mm_up_to(trip, end.point) } else { None };
+        let max_mm = if has_run_on { quoted_mm_up_to(trip, point) } else { None };
         let distance_mm = meter.settled_mm.min(max_mm.unwrap_or(u64::MAX));
-        Self { meter, distance_mm, heard_at, has_run_on }
+        Self { meter, distance_mm, end: point, heard_at, has_run_on }
     }
 
     /// Orders trails from the best. Of two with equal gaps, the longer one has cut fewer corners.

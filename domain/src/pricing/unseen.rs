@@ -7,7 +7,7 @@
 //! to jump there and back, faster than it can drive. The meter cannot know at the first jump which
 //! side is wrong, so it remembers its reading. If later jumps undo the first one, it is turned
 //! back, and the whole *excursion* becomes a gap. Jumps in one direction, as of a phone that
-//! catches up, undo nothing.
+//! catches up, undo nothing. At the end of a ride, the destination tells which side is wrong.
 
 use crate::geo::Drive;
 use crate::pricing::sphere::{distance_mm, reach_mm};
@@ -78,13 +78,31 @@ pub(super) fn follow_jumps(
     // The car drives on during an excursion, so the jumps cancel only roughly.
     let left_mm = distance_mm(excursion.before.point, excursion.shifted);
     if 3 * left_mm < 2 * distance_mm(from.point, fix.point) && !is_too_far(&excursion.before) {
-        let old = *excursion;
-        (*settled_mm, *anchor, *stop, *gaps_ms) =
-            (old.settled_mm, old.anchor, old.stop, old.gaps_ms);
-        *pending = Some(old.before);
-        unseen.gaps.retain(|gap| gap.until < old.before.recorded_at);
-        unseen.excursion = None;
+        turn_back(meter);
     }
+}
+
+/// Returns where a ride has really ended, whose phone says `end`. If only the jumps of an open
+/// excursion keep the car from its destination, this undoes them, and turns the meter back.
+pub(super) fn correct_end(meter: &mut Meter, end: Point, destination: Point) -> Point {
+    let Some(excursion) = meter.unseen.as_ref().and_then(|it| it.excursion) else { return end };
+    let unshifted = shift(end, excursion.shifted, excursion.before.point);
+    let off_mm = distance_mm(end, destination);
+    if off_mm < LEG_MIN_MM.max(3 * distance_mm(unshifted, destination)) {
+        return end;
+    }
+    turn_back(meter);
+    meter.previous = Some(excursion.before);
+    unshifted
+}
+
+/// Restores the reading from before the open excursion.
+fn turn_back(meter: &mut Meter) {
+    let Some(unseen) = &mut meter.unseen else { return };
+    let Some(old) = unseen.excursion.take() else { return };
+    unseen.gaps.retain(|gap| gap.until < old.before.recorded_at);
+    (meter.settled_mm, meter.anchor, meter.stop) = (old.settled_mm, old.anchor, old.stop);
+    (meter.pending, meter.gaps_ms) = (Some(old.before), old.gaps_ms);
 }
 
 /// Moves a point as `from` moves to `to`. It stays if it would leave the globe.

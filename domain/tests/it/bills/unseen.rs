@@ -68,6 +68,35 @@ fn a_stretch_of_wrong_positions_is_a_gap() {
 }
 
 #[test]
+fn wrong_positions_at_the_start_or_the_end_are_not_billed() {
+    let at_start = |world: &mut World| {
+        drive_displaced(world, 20, 1_000.0);
+        world.start();
+        drive_displaced(world, 400, 1_000.0);
+        drive_displaced(world, 3_000, 0.0);
+    };
+    let at_end = |world: &mut World| {
+        world.start();
+        drive_displaced(world, 2_600, 0.0);
+        drive_displaced(world, 3_000, 1_000.0);
+    };
+    for [old_m, new_m] in [billed_m(at_start), billed_m(at_end)] {
+        assert!(old_m > 3_600 && new_m.abs_diff(3_100) <= 100, "{old_m} m, and now {new_m} m");
+    }
+}
+
+#[test]
+fn a_ride_that_ends_elsewhere_after_a_jump_keeps_its_way() {
+    let [old_m, new_m] = billed_m(|world| {
+        world.start();
+        drive_displaced(world, 1_000, 0.0);
+        world.car_m += 300;
+        drive_displaced(world, 4_000, 0.0);
+    });
+    assert!(old_m == new_m && new_m.abs_diff(4_000) <= 2, "{old_m} m, and now {new_m} m");
+}
+
+#[test]
 fn a_round_trip_through_a_tunnel_is_no_excursion() {
     let billed = billed_m(|world| {
         world.start();

@@ -13,6 +13,7 @@ use proto::machine::{Level, StateMachine};
 use proto::record::command::{BookingChanges, Command, NewRoute, Outcome, StepReport, TripStep};
 use proto::record::payments::{Charge, EarningKind, Method, PaymentState, Signature, Unpaid, Wait};
 use proto::record::pricing::fare::{Bill, Extra, ONE_BP, Quote, Tariff};
+use proto::record::rides::delivery::Delivery;
 use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trail::{Bridge, Gap, LivePosition, TrailPoint};
 use proto::record::rides::trip::Ending;
@@ -126,6 +127,8 @@ pub(super) struct World {
     pub(super) detour_pct: u32,
     /// How far from its pickup the car accepts the next ride, unless that is the sample's distance.
     pub(super) offer_m: u32,
+    /// What the next rides deliver.
+    pub(super) delivery: Option<Delivery>,
     /// What the leader remembers, and the time of its last lookup.
     watch: PickupWatch,
     watched_ms: u64,
@@ -246,6 +249,7 @@ impl World {
         let [from, to] =
             booking.ends.map(|point| Place { point, is_approximate, ..samples::place("") });
         (details.pickup, details.destination) = (from, Some(to));
+        details.delivery = self.delivery.clone().map(Box::new);
         let draft = Ok(samples::draft(details, terms));
         self.apply(Command::CreateBooking { booking: offer.booking, rider: ada(), draft })?;
         self.ride += 1;
@@ -452,7 +456,7 @@ impl World {
 
     /// Does what depends on time alone.
     pub(super) fn sweep(&mut self) {
-        self.machine.sweep(WallMs(self.now_ms).into(), Level::KNOWN);
+        self.machine.sweep(WallMs(self.now_ms).into(), Level::KNOWN, WallMs(0));
         self.machine.check_invariants();
     }
 
