@@ -64,7 +64,11 @@ impl Machine {
         }
         let was_over = ride.state.is_over();
         trip::next_state(ride.state, step).or(Err(Code::TripCancelled))?;
-        trip::step(&mut ride, step, initiator, stamp, &mut Vec::new())?;
+        if let Err(refusal) = trip::step(&mut ride, step, initiator, stamp, &mut Vec::new()) {
+            // A wrong delivery code counts.
+            trip.handover = ride.handover;
+            return Err(refusal);
+        }
         ride.review = ride.bill.map(|_| ReviewReason::LateRide);
         late_ride::store(trip, ride.clone());
         if is_new {

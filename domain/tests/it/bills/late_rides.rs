@@ -10,6 +10,8 @@ use domain::rides::trip::late_ride;
 use proto::machine::Level;
 use proto::record::command::{Command, RiderChanges, TripStep};
 use proto::record::payments::{Collection, Method, PaymentState, Wait};
+use proto::record::people::party::Pin;
+use proto::record::rides::delivery::{Delivery, Proof, ProofRule};
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::Ending;
 use proto::record::{Booking, BookingState, Initiator, Key, Payment, Reason, TripState};
@@ -169,6 +171,19 @@ fn a_late_ride_waits_a_day_for_its_end_and_then_goes_to_the_office() {
         world.sweep();
         assert_eq!(late_payment(&world).map(|it| it.total_minor), has_bill.then_some(FARE_MINOR));
     }
+}
+
+#[test]
+fn the_code_of_a_late_delivery_cannot_be_guessed() {
+    let mut world = World::new(Default::default());
+    let proof = ProofRule::Code(Pin(4_711));
+    world.delivery = Some(Delivery { name: "Bo".into(), phone: None, note: String::new(), proof });
+    world.book(booked(Rider, Metered, 3_000)).unwrap();
+    world.step(Rider, TripStep::Cancel { reason: None }).unwrap();
+    let mut hand_over =
+        |code| world.step(Driver, TripStep::HandOver(at_destination(), Proof::Code(Pin(code))));
+    (0..5).for_each(|code| assert_eq!(hand_over(code), Err(Code::InvalidOtp)));
+    assert_eq!(hand_over(4_711), Err(Code::OtpTriesExceeded));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A ride that is driven after its cancellation, and a bill of which nobody could be told.
 
-use super::{DAY_MS, PICKUP, Scenario, north};
+use super::{DAY_MS, PICKUP, Scenario, amount, north};
 use serde_json::json;
 use testkit::{text, until};
 
@@ -34,6 +34,30 @@ async fn a_rider_who_cancels_aboard_pays_the_ride_and_gets_the_fee_back() {
     );
     it.wait_for_earnings(receipt["driver_minor"].as_u64().unwrap(), 0).await;
     assert_eq!(it.statement_changes("DEBIT").await, [-374]);
+    it.firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_driver_is_not_debited_for_the_part_of_a_fee_that_staff_have_refunded() {
+    let mut it = Scenario::new("").await;
+    it.book(it.rider.clone(), json!({})).await;
+    it.firm.clock.pass(150);
+    it.driver.ping(&it.dee, PICKUP).await;
+    it.rider.post(&format!("{}/cancel", it.booking), &json!({})).await.ok();
+    it.wait_for_earnings(374, 0).await;
+    let support = it.firm.user("support", "sue").with_key("half");
+    support.post(&it.payment("/refunds"), &amount(200)).await.expect(201);
+
+    it.firm.clock.pass(90);
+    it.driver.post(&it.path("/end"), &json!({ "dropoff": north(900) })).await.expect(422);
+    let ride = it.rider.read(&it.path("")).await["late_ride"].take();
+    it.rider
+        .post(&format!("/v1/payments/{}/pay", text(&ride["payment_id"])), &json!({}))
+        .await
+        .ok();
+    let fare_minor = ride["fare"]["total_minor"].as_i64().unwrap();
+    until("the fee is back", async || it.charged_minor().await == fare_minor).await;
+    assert_eq!(it.statement_changes("DEBIT").await, [-187]);
     it.firm.node.stop().await;
 }
 
