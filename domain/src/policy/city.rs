@@ -520,12 +520,16 @@ impl Cities {
     /// documents.
     pub fn minute_of_week(&self, id: CityId, at: WallMs) -> u16 {
         const DAY_MINUTES: i32 = 24 * 60;
-        let zone = self.time_zone(id);
-        let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
-        let local = at.unwrap_or_default().to_zoned_datetime(zone);
+        let local = self.local_time(id, at);
         let day = i32::from(local.weekday().to_monday_zero_offset());
         let minute = day * DAY_MINUTES + i32::from(local.hour()) * 60 + i32::from(local.minute());
         u16::try_from(minute).unwrap_or(0)
+    }
+
+    /// Returns what the calendars and clocks of a city show.
+    pub fn local_time(&self, id: CityId, at: WallMs) -> jiff::civil::DateTime {
+        let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+        self.time_zone(id).to_datetime(at.unwrap_or_default())
     }
 }
 

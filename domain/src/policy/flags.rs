@@ -356,7 +356,7 @@ mod tests {
             destination: None,
             capabilities: Capabilities::default(),
             at,
-            minute_of_week: 0,
+            local: jiff::civil::DateTime::default(),
         }
     }
 

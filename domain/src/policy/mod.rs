@@ -3,6 +3,7 @@
 //! runs faster.
 
 pub mod app_version;
+mod calendar;
 pub mod city;
 pub mod country;
 pub mod flags;

@@ -183,20 +183,11 @@ impl Rulebook {
 
     /// Returns a subject of which only the city and the time are known.
     pub fn subject_at(&self, city: Option<CityId>, at: WallMs) -> RuleInput {
-        let minute_of_week = self.cities.minute_of_week(city.unwrap_or(CityId(0)), at);
+        let local = self.cities.local_time(city.unwrap_or(CityId(0)), at);
         let capabilities = Capabilities::default();
         let pickup = None;
         let destination = None;
-        RuleInput {
-            city,
-            kind: None,
-            tier: 0,
-            pickup,
-            destination,
-            capabilities,
-            at,
-            minute_of_week,
-        }
+        RuleInput { city, kind: None, tier: 0, pickup, destination, capabilities, at, local }
     }
 
     /// Returns the policy of a booking.

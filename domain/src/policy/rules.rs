@@ -4,9 +4,11 @@
 //! order, so a later one overrides an earlier one.
 
 use super::Policy;
+use super::calendar::{Day, Hours};
 use super::zone::{QueueZone, QueueZones};
 use crate::geo::cell_of;
 use h3o::{CellIndex, Resolution};
+use jiff::civil::DateTime;
 use proto::WallMs;
 use proto::record::people::vehicle::Capabilities;
 use proto::record::{CityId, VehicleType};
@@ -104,6 +106,10 @@ pub struct Conditions {
     /// The booking was created in these hours of the city's time, as in `mon-fri 17:00-20:00`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hours: Option<String>,
+    /// It was created on one of these dates of the city, as in `2027-03-28` or, for every year,
+    /// `12-24`. With `hours`, the date counts on which they begin.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dates: Vec<String>,
     /// The flag has this variant, as in `wide-search=on`. The flag must have `by: city-hour`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flag: Option<String>,
@@ -128,8 +134,8 @@ pub struct RuleInput {
     pub capabilities: Capabilities,
     /// When the booking was created.
     pub at: WallMs,
-    /// The same time as the minute of the week in the city, from Monday 00:00.
-    pub minute_of_week: u16,
+    /// The same time in the city.
+    pub local: DateTime,
 }
 
 /// Checked conditions.
@@ -141,6 +147,7 @@ pub(super) struct Predicate {
     cells: Vec<CellIndex>,
     needs: Capabilities,
     hours: Option<Hours>,
+    dates: Vec<Day>,
     /// Key and variant of a flag.
     flag: Option<(String, String)>,
     from: Vec<QueueZone>,
@@ -150,9 +157,16 @@ pub(super) struct Predicate {
 impl Conditions {
     /// Checks the values. `zones` are those that they may name. The error says what is invalid.
     pub(super) fn test(&self, zones: &QueueZones) -> Result<Predicate, String> {
-        let Self { cities, vehicles, tiers, cells, needs, hours, flag, from, to } = self;
-        let lengths =
-            [cities.len(), vehicles.len(), tiers.len(), cells.len(), from.len(), to.len()];
+        let Self { cities, vehicles, tiers, cells, needs, hours, dates, flag, from, to } = self;
+        let lengths = [
+            cities.len(),
+            vehicles.len(),
+            tiers.len(),
+            cells.len(),
+            dates.len(),
+            from.len(),
+            to.len(),
+        ];
         if lengths.into_iter().any(|length| length > VALUES_MAX) {
             return Err(format!("a condition has at most {VALUES_MAX} values"));
         }
@@ -179,6 +193,7 @@ impl Conditions {
             cells: cells.iter().map(cell).collect::<Result<_, _>>()?,
             needs: Capabilities(needs.into_iter().fold(0, |all, bit| all | bit)),
             hours: hours.as_deref().map(Hours::parse).transpose()?,
+            dates: dates.iter().map(|text| Day::parse(text)).collect::<Result<_, _>>()?,
             flag: flag.as_deref().map(key_and_variant).transpose()?,
             from: from.iter().map(zone).collect::<Result<_, _>>()?,
             to: to.iter().map(zone).collect::<Result<_, _>>()?,
@@ -210,18 +225,19 @@ impl Predicate {
         here: impl Fn() -> Option<CellIndex>,
         has: impl Fn(&str, &str) -> bool,
     ) -> bool {
-        let Self { cities, vehicles, tiers, cells, needs, hours, flag, from, to } = self;
+        let Self { cities, vehicles, tiers, cells, needs, hours, dates, flag, from, to } = self;
         let in_cell = |here: CellIndex| {
             cells.iter().any(|cell| here.parent(cell.resolution()) == Some(*cell))
         };
         let is_in = |zones: &[QueueZone], place: Option<Point>| {
             zones.is_empty() || place.is_some_and(|at| zones.iter().any(|zone| zone.surrounds(at)))
         };
+        let day = hours.map_or(Some(subject.local.date()), |hours| hours.day_of(subject.local));
         (cities.is_empty() || subject.city.is_some_and(|city| cities.contains(&city.0)))
             && (vehicles.is_empty() || subject.kind.is_some_and(|kind| vehicles.contains(&kind)))
             && (tiers.is_empty() || tiers.contains(&subject.tier))
             && subject.capabilities.cover(*needs)
-            && hours.is_none_or(|hours| hours.contain(subject.minute_of_week))
+            && day.is_some_and(|day| dates.is_empty() || dates.iter().any(|it| it.is(day)))
             && (cells.is_empty() || here().is_some_and(in_cell))
             && is_in(from, subject.pickup)
             && is_in(to, subject.destination)
@@ -235,73 +251,17 @@ impl Predicate {
 
     /// Returns true if the conditions hold for every booking in a city.
     pub(super) fn covers(&self, city: CityId) -> bool {
-        let Self { cities, vehicles, tiers, cells, needs, hours, flag, from, to } = self;
+        let Self { cities, vehicles, tiers, cells, needs, hours, dates, flag, from, to } = self;
         (cities.is_empty() || cities.contains(&city.0))
             && vehicles.is_empty()
             && tiers.is_empty()
             && cells.is_empty()
             && *needs == Capabilities::default()
             && hours.is_none()
+            && dates.is_empty()
             && flag.is_none()
             && from.is_empty()
             && to.is_empty()
-    }
-}
-
-/// Days of the week and a span of the day.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Hours {
-    /// A bit for each day, Monday first.
-    days: u8,
-    from: u16,
-    to: u16,
-}
-
-const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
-const DAY_MINUTES: u16 = 24 * 60;
-
-impl Hours {
-    fn parse(text: &str) -> Result<Self, String> {
-        let wrong = || {
-            format!("hours: `{text}` must be like `mon-fri 17:00-20:00` or `sat,sun 00:00-24:00`")
-        };
-        let (days, span) = text.split_once(' ').unwrap_or(("mon-sun", text));
-        let day = |name: &str| DAYS.iter().position(|day| *day == name).ok_or_else(wrong);
-        let mut bits = 0;
-        for part in days.split(',') {
-            let (first, last) = part.split_once('-').unwrap_or((part, part));
-            let last = day(last)?;
-            let mut next = day(first)?;
-            bits |= 1 << next;
-            while next != last {
-                next = (next + 1) % DAYS.len();
-                bits |= 1 << next;
-            }
-        }
-        let minute = |text: &str| {
-            let (hour, minute) = text.split_once(':')?;
-            let hour: u16 = hour.parse().ok()?;
-            let minute: u16 = minute.parse().ok()?;
-            let at = hour.checked_mul(60)?.checked_add(minute)?;
-            (minute < 60 && at <= DAY_MINUTES).then_some(at)
-        };
-        let (from, to) = span.split_once('-').ok_or_else(wrong)?;
-        let from = minute(from).ok_or_else(wrong)?;
-        let to = minute(to).ok_or_else(wrong)?;
-        if from == to { Err(wrong()) } else { Ok(Self { days: bits, from, to }) }
-    }
-
-    /// Returns true if the span contains a minute of the week. A span over midnight belongs to the
-    /// day on which it begins.
-    fn contain(self, minute_of_week: u16) -> bool {
-        let day = minute_of_week / DAY_MINUTES;
-        let minute = minute_of_week % DAY_MINUTES;
-        let on = |day: u16| self.days & (1 << (day % 7)) != 0;
-        if self.from < self.to {
-            on(day) && (self.from..self.to).contains(&minute)
-        } else {
-            on(day) && minute >= self.from || on(day + 6) && minute < self.to
-        }
     }
 }
 
@@ -356,24 +316,6 @@ fn merge(old: &mut Value, new: &Value, name: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn hours_are_read_as_operators_write_them() {
-        let at = |day: u16, hour: u16| day * DAY_MINUTES + hour * 60;
-        let evening = Hours::parse("mon-fri 17:00-20:00").unwrap();
-        assert!(evening.contain(at(0, 17)) && evening.contain(at(4, 19)));
-        assert!(!evening.contain(at(0, 20)) && !evening.contain(at(5, 18)));
-        let night = Hours::parse("fri,sat 22:00-04:00").unwrap();
-        assert!(night.contain(at(4, 23)) && night.contain(at(5, 3)) && night.contain(at(6, 3)));
-        assert!(!night.contain(at(4, 3)) && !night.contain(at(0, 3)));
-        assert!(Hours::parse("sun-mon 00:00-24:00").unwrap().contain(at(0, 12)));
-        assert!(Hours::parse("06:00-07:00").unwrap().contain(at(3, 6)));
-        for wrong in
-            ["", "mon", "mon 5-6", "abc 05:00-06:00", "05:00-05:00", "05:60-07:00", "05:00-25:00"]
-        {
-            assert!(Hours::parse(wrong).is_err(), "{wrong}");
-        }
-    }
 
     #[test]
     fn a_rule_changes_only_what_it_may() {

@@ -53,6 +53,17 @@ impl Partition {
         self.does(Command::CreateBooking { booking: booking_id(1), rider: ada(), draft });
     }
 
+    fn book_for(&mut self, phone: &Phone) {
+        let passenger = Some(Passenger { name: "Bo".into(), phone: Some(phone.clone()) });
+        let desk = Some(Box::new(DeskDetails { passenger, ..DeskDetails::default() }));
+        let draft =
+            Ok(samples::draft(BookingDetails { desk, ..samples::details() }, samples::terms()));
+        let command = Command::CreateBooking { booking: booking_id(1), rider: ada(), draft };
+        let secret = command.needs_secret().then_some(Secret([7; 32]));
+        let proposal = Proposal { secret, ..Proposal::new(None, command) };
+        self.machine.apply(self.now, self.level, &codec::encode(&proposal));
+    }
+
     /// With a top speed of 0, the driver is believed.
     fn assign(&mut self, top_speed_kmh: u32) {
         self.does(samples::start_offer(&nth_offer(1)));
@@ -183,19 +194,28 @@ fn a_sign_out_is_noted_from_level_4() {
 fn a_passenger_gets_a_secret_from_level_4() {
     let has_secret = around(Level::FOURTH, |mut it| {
         let numbers = [Phone("+14105550142".into())];
-        let passenger = Some(Passenger { name: "Bo".into(), phone: Some(numbers[0].clone()) });
-        let desk = Some(Box::new(DeskDetails { passenger, ..DeskDetails::default() }));
-        let draft =
-            Ok(samples::draft(BookingDetails { desk, ..samples::details() }, samples::terms()));
-        let command = Command::CreateBooking { booking: booking_id(1), rider: ada(), draft };
-        let secret = command.needs_secret().then_some(Secret([7; 32]));
-        let proposal = Proposal { secret, ..Proposal::new(None, command) };
-        it.machine.apply(it.now, it.level, &codec::encode(&proposal));
+        it.book_for(&numbers[0]);
         let found = it.machine.passenger_records(Scope::All, &numbers);
         assert!(found.contains(&Key::Booking(booking_id(1))));
         found.iter().any(|key| matches!(key, Key::Passenger(_)))
     });
     assert_eq!(has_secret, [false, true, true]);
+}
+
+#[test]
+fn the_secret_of_a_passenger_expires_with_their_last_ride() {
+    let (mut it, numbers) = (Partition::at(Level::KNOWN), [Phone("+14105550142".into())]);
+    it.book_for(&numbers[0]);
+    let is_known_after_sweep = |it: &mut Partition, now_min: u64, rides_from_min: u64| {
+        let [now, rides_from] = [now_min, rides_from_min].map(|min| WallMs(min * MINUTE_MS));
+        it.machine.sweep(now.into(), it.level, rides_from);
+        let found = it.machine.passenger_records(Scope::All, &numbers);
+        found.iter().any(|key| matches!(key, Key::Passenger(_)))
+    };
+    assert!(is_known_after_sweep(&mut it, 2, 1), "the booking is open");
+    it.does(samples::cancel_booking(booking_id(1), Initiator::Rider, ""));
+    assert!(is_known_after_sweep(&mut it, 60, 1) && is_known_after_sweep(&mut it, 120, 60));
+    assert!(!is_known_after_sweep(&mut it, 180, 61));
 }
 
 #[test]
