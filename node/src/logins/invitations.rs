@@ -27,9 +27,10 @@ use http_server::problem::Problem;
 use http_server::response::{Json, Reply};
 use proto::Scope;
 use proto::code::{Code, Refusal};
-use proto::record::Phone;
+use proto::record::command::Command;
 use proto::record::logins::{Digest, LoginsChange, Person};
 use proto::record::people::party::Party;
+use proto::record::{Driver, Phone};
 use std::collections::BTreeMap;
 
 /// The random bytes of a code.
@@ -277,5 +278,13 @@ pub(super) async fn remove_logins(
 ) -> Reply {
     check_may_manage(&call, &holder)?;
     lock_out(&app, &call, &holder).await?;
+    if let Person::Party(Party::Driver(driver)) = holder.person {
+        let off_duty = Command::SetDuty { driver, online: false };
+        let ended = app.router.submit::<Driver>(off_duty, None, call.context()).await.result;
+        // A driver with a job stays on duty until their silence ends that.
+        if let Some(refusal) = ended.err().filter(|it| it.code.retryable()) {
+            return Err(refusal.into());
+        }
+    }
     Ok(StatusCode::NO_CONTENT.into_response())
 }

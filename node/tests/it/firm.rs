@@ -1,7 +1,7 @@
 //! A firm for the tests of sign-in and tracking links: one node that needs tokens, with a stub of
 //! the SMS service.
 
-use crate::support::{ClockAhead, TestNode, solo_with_clock};
+use crate::support::{ClockAhead, Disks, TestNode, environment_with_clock, solo_in};
 use axum::http::StatusCode;
 use parking_lot::Mutex;
 use proto::units::Clock;
@@ -33,6 +33,11 @@ pub(crate) struct Firm {
 
 impl Firm {
     pub(crate) async fn open(flags: &str) -> Self {
+        Self::open_on(&Disks::default(), 1, flags).await
+    }
+
+    /// Starts the node for the `generation`th time on these disks.
+    pub(crate) async fn open_on(disks: &Disks, generation: u64, flags: &str) -> Self {
         let sent: Arc<Mutex<Vec<_>>> = Arc::default();
         let keep = Arc::clone(&sent);
         let stub = axum::Router::new().fallback(move |form: String| {
@@ -70,8 +75,9 @@ impl Firm {
             path = keys.path().display()
         );
         std::fs::write(&file, settings).unwrap();
-        let (node, clock) =
-            solo_with_clock(&format!("--config {} {flags}", file.path().display())).await;
+        let (clock, flags) =
+            (Arc::<ClockAhead>::default(), format!("--config {} {flags}", file.path().display()));
+        let node = solo_in(&flags, environment_with_clock(&clock, disks, generation)).await;
         Self { node, clock, sent, keys }
     }
 
