@@ -9,6 +9,9 @@ use utoipa::ToSchema;
 /// units of the currency.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LinkedBill {
+    /// The time zone of the ride's city, such as `Europe/Lisbon`.
+    #[serde(default)]
+    pub time_zone: String,
     /// The status of its payment.
     pub status: PaymentStatus,
     /// Why the last attempt failed. `null` unless the status is `FAILED`.

@@ -312,6 +312,9 @@ pub struct StatementEntry {
     pub at_ms: u64,
     /// What it records.
     pub kind: StatementKind,
+    /// True for a `RIDE` that was cancelled, so its amounts are those of a fee.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_fee: bool,
     /// The trip, if the entry is about one.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub trip_id: Option<TripId>,

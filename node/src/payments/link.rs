@@ -3,7 +3,7 @@
 //! returns a link, and staff never see one.
 
 use crate::App;
-use crate::city_views::seller;
+use crate::city_views::{seller, zone_name};
 use crate::http::openapi;
 use crate::payments::cards::provider_problem;
 use crate::payments::charges::{PROVIDER_TIMEOUT_MS, note_opened};
@@ -225,6 +225,9 @@ fn view(app: &App, payment: Payment, trip: Trip) -> Result<LinkedBill, Refusal> 
     let ended_at = trip.transitions.last().filter(|_| is_raise).map(|last| last.at);
     let ended_at = ended_at.unwrap_or(payment.opened_at);
     Ok(LinkedBill {
+        time_zone: zone_name(
+            &app.documents.current().policy.load().cities().time_zone(payment.city),
+        ),
         status: views::payment_status(state),
         reason: if let PaymentState::Failed(why) = state {
             Some(views::failure(why))

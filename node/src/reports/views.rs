@@ -185,6 +185,7 @@ pub(super) fn ride_entry(past: &PastTrip) -> Option<api::StatementEntry> {
     Some(api::StatementEntry {
         at_ms: past.at.0,
         kind: StatementKind::Ride,
+        is_fee: past.ended == proto::record::TripState::Cancelled,
         trip_id: Some(past.trip),
         payment_method: Some(earned.collection.name().to_owned()),
         total_minor: Some(earned.total_minor),
@@ -214,6 +215,7 @@ pub(super) fn adjustment_entry(past: PastAdjustment) -> api::StatementEntry {
             AdjustmentKind::CashKept => StatementKind::CashKept,
             AdjustmentKind::Reversal => StatementKind::Reversal,
         },
+        is_fee: false,
         trip_id: trip,
         payment_method: None,
         total_minor: None,
