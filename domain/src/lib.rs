@@ -50,3 +50,4 @@ mod replay;
 pub mod rides;
 pub mod seeded_bugs;
 pub mod sos;
+pub mod versions;

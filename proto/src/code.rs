@@ -269,6 +269,9 @@ codes! {
     // Needs feature level 4.
     /// The fee or the price is above the one that the request accepts. Nothing has changed.
     PriceNotAccepted = 6030, "PRICE_NOT_ACCEPTED", final;
+    // Needs feature level 4.
+    /// The record no longer has the version in `If-Match`. Nothing has changed.
+    RecordChanged = 2032, "RECORD_CHANGED", final;
 }
 
 impl fmt::Display for Code {

@@ -215,7 +215,8 @@ pub trait StateMachine: Any + Send {
 
     /// Removes what is too old at the trusted time. The ledger calls this about once an hour, at
     /// the same place in the log on every replica. So a partition without commands forgets too.
-    fn sweep(&mut self, _: LogTime, _: Level) -> Applied {
+    /// The rides that were archived before `rides_from` have expired.
+    fn sweep(&mut self, _: LogTime, _: Level, _rides_from: WallMs) -> Applied {
         Applied::default()
     }
 }

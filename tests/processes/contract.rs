@@ -711,6 +711,10 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
             !(endpoint.ends_with("/payment-link/pay") && code == "CARD_NOT_READY"
                 || endpoint.ends_with("/cancel") && code == "PRICE_NOT_ACCEPTED")
         })
+        // `node/tests/it/versions.rs` has the edits of riders, and of two people at once.
+        .filter(|(endpoint, code)| {
+            !(code == "RECORD_CHANGED" || endpoint.ends_with("/replace") && code == "UNAUTHORIZED")
+        })
         // The tests of copies on phones reach theirs.
         .filter(|(endpoint, _)| !endpoint.ends_with("/backup"))
         .collect();

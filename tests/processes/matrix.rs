@@ -101,7 +101,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/bookings/{id}/offers", "OP"),
     ("PATCH /v1/bookings/{id}", "RGOP"),
     ("POST /v1/bookings/{id}/search-again", "OP"),
-    ("POST /v1/bookings/{id}/replace", "OP"),
+    ("POST /v1/bookings/{id}/replace", "RGOP"),
     ("GET /v1/trips/{id}/extras", "RDGOP"),
     ("GET /v1/vehicles", "RrDdGOPSA"),
     ("GET /v1/bookings", "OPS"),

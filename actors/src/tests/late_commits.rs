@@ -31,7 +31,7 @@ async fn a_late_manual_offer_is_sent_once() {
     let world = World::new(Policy { booking_ttl_ms: 600_000, ..Policy::default() }).await;
     world.add_driver(dee(), away(3_600)).await; // too far for the search
     let booking = world.book().await;
-    let idempotency = Some(proto::record::command::Idempotency { key: 1, body: 1 });
+    let idempotency = Some(proto::record::command::Idempotency { key: 1, body: 1, version: None });
     let offer = || world.request(OfferTo { booking, driver: dee(), idempotency });
     world.commit_late("OfferStart", offer()).await;
     assert_eq!((world.driver(dee()).status(), world.holds()), (DriverStatus::Offered, 1));

@@ -133,6 +133,9 @@ pub struct Rider {
     /// The rider's id.
     #[serde(with = "text")]
     pub rider_id: RiderId,
+    /// The version of the rider's profile, for `If-Match`.
+    #[serde(default)]
+    pub version: String,
     /// The operator's own key for this person.
     #[schema(pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
     pub external_id: Option<String>,
@@ -328,6 +331,9 @@ pub struct Driver {
     /// The driver's id.
     #[serde(with = "text")]
     pub driver_id: DriverId,
+    /// The version of the driver's profile, car and adjustments, for `If-Match`.
+    #[serde(default)]
+    pub version: String,
     /// The operator's own key for this person.
     #[schema(pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
     pub external_id: Option<String>,

@@ -290,6 +290,9 @@ pub struct Booking {
     /// The booking's id.
     #[serde(with = "text")]
     pub booking_id: BookingId,
+    /// The version of the details that an edit can change, for `If-Match`. Drivers do not see it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// The rider.
     #[serde(with = "text")]
     pub rider_id: RiderId,

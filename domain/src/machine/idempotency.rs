@@ -129,7 +129,7 @@ impl IdempotencyTable {
         LogTime { position, at, .. }: LogTime,
         outcome: &Outcome,
     ) {
-        let Idempotency { key, body } = idempotency;
+        let Idempotency { key, body, .. } = idempotency;
         self.remove(party, key); // it may be used again after its retention time
         self.by_age.insert((position, party, key));
         let response = StoredResponse { body, at, position, outcome: outcome.clone() };
@@ -225,7 +225,7 @@ mod tests {
     const PARTY: Party = Party::Rider(RiderId::from_raw(1));
 
     fn idempotency(key: u64, body: u64) -> Idempotency {
-        Idempotency { key, body }
+        Idempotency { key, body, version: None }
     }
 
     #[test]

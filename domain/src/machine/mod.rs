@@ -59,6 +59,7 @@ use crate::rides::booking::{self, reassign, schedule};
 use crate::rides::trip::{self, pickup};
 use crate::rides::{driver, history, rider};
 use crate::seeded_bugs::{SeededBug, SeededBugs};
+use crate::versions;
 use proto::cipher::Secret;
 use proto::record::command::{Command, Entity, Outcome, Proposal};
 use proto::record::events::event::{Event, EventKind};
@@ -213,7 +214,9 @@ impl Machine {
         let newcomer = newcomer.filter(|party| !self.exists(*party));
         let before = self.before(&command);
         let rides = self.rides_before(&command, effects.rules);
-        let mut outcome = self.command(at, command, effects);
+        let mut outcome = self
+            .check_version(command.subject(), idempotency.and_then(|it| it.version))
+            .and_then(|()| self.command(at, command, effects));
         if !effects.rules.has_specific_refusals {
             outcome = outcome.map_err(refusals::unspecific);
         }
@@ -351,6 +354,20 @@ impl Machine {
             Key::Payment(id) => self.payments.get(&id).map(|payment| Party::Rider(payment.payer)),
             _ => None,
         }
+    }
+
+    /// Refuses an edit that has seen another version of its record.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other records have versions")]
+    fn check_version(&self, record: Key, seen: Option<u64>) -> Result<(), Code> {
+        let Some(seen) = seen else { return Ok(()) };
+        let version = match record {
+            Key::Booking(id) => self.bookings.get(&id).map(versions::of_booking),
+            Key::Rider(id) => self.riders.get(&id).map(|rider| versions::of_rider(&rider)),
+            Key::Driver(id) => self.drivers.get(&id).map(versions::of_driver),
+            _ => None,
+        };
+        // The command itself refuses a record that is missing.
+        if version.is_none_or(|it| it == seen) { Ok(()) } else { Err(Code::RecordChanged) }
     }
 
     fn exists(&self, party: Party) -> bool {
@@ -519,7 +536,7 @@ impl Machine {
             let Some(booking) = self.remove_booking(id, effects) else { continue };
             let trips = reassign::trips(&booking).filter_map(|id| self.trips.remove(&id));
             let trips = trips.collect();
-            for (key, value) in self.seal_passenger(&booking, trips) {
+            for (key, value) in self.seal_passenger(effects.time.at, &booking, trips) {
                 effects.archive(Party::Rider(booking.rider), key, value);
             }
             reassign::trips(&booking).for_each(|id| self.archive_trail(id, booking.rider, effects));

@@ -130,8 +130,9 @@ impl Machine {
         let mut without_old = rider.clone();
         rider::finish(&mut without_old, id);
         rider::check_admission(&without_old, &next, at)?;
-        // The old booking's payment method was already accepted, so check it only if it changes.
-        if next.method != old.method {
+        // The old booking's payment method was already accepted, so staff need not find a new one.
+        // A rider could turn a short ride into one that their wallet does not cover.
+        if next.method != old.method || !next.origin.is_call() {
             let with_inherited_tip = PaymentTerms { reserve_minor: next.reserve_minor, ..payment };
             rider::check_money(&without_old, &next, with_inherited_tip, at)?;
         }

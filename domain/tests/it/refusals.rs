@@ -20,7 +20,7 @@ fn a_new_code_is_returned_and_stored_only_from_level_2() {
         let changes = BookingChanges { tip_minor: Some(Some(u32::MAX)), ..Default::default() };
         let command =
             Command::ChangeBooking { booking, rider: Some(ada()), changes: Box::new(changes) };
-        let proposal = Proposal::new(Some(Idempotency { key, body: 0 }), command);
+        let proposal = Proposal::new(Some(Idempotency { key, body: 0, version: None }), command);
         let applied = machine.apply(WallMs(1), level, &codec::encode(&proposal));
         codec::decode::<Outcome>(&applied.outcome).unwrap().unwrap_err()
     };

@@ -133,7 +133,8 @@ impl State {
             Some(SystemOp::Sweep(Sweep { keep, .. })) => {
                 let trusted =
                     progress.swept.advance_trusted_time(stamped.at, *keep, self.retention);
-                self.machine.sweep(LogTime { trusted, ..time }, level)
+                let rides_from = progress.swept.limit(Class::Ride);
+                self.machine.sweep(LogTime { trusted, ..time }, level, rides_from)
             }
             Some(SystemOp::Offload(op)) => {
                 archive.apply(op);

@@ -12,7 +12,7 @@ use crate::auth::Identity;
 use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, Method, Uri, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use futures_util::StreamExt;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
@@ -45,6 +45,7 @@ pub struct RequestContext {
     method: Method,
     path: String,
     key: Option<u64>,
+    if_match: Option<HeaderValue>,
     wants_backup: bool,
     principal: Principal,
     reader: Reader,
@@ -64,7 +65,7 @@ impl RequestContext {
         let reader = Reader::new(principal.identity(), http.clock.wall());
         let method = Method::POST;
         let path = String::new();
-        Self { trace, method, path, key, wants_backup: false, reader, principal }
+        Self { trace, method, path, key, if_match: None, wants_backup: false, reader, principal }
     }
     /// Returns the context with which this request is sent to owners.
     pub fn context(&self) -> Context {
@@ -114,7 +115,16 @@ impl RequestContext {
         // Ids may be in lower case.
         let path = self.path.to_ascii_lowercase();
         let text = [self.method.as_str().as_bytes(), path.as_bytes(), party.as_bytes(), &body];
-        Some(Idempotency { key, body: frozen_hash(&text.join(&0)) })
+        Some(Idempotency { key, body: frozen_hash(&text.join(&0)), version: None })
+    }
+    /// Returns the version in `If-Match`, which may have the quotes of an entity tag.
+    pub fn seen_version(&self) -> Result<Option<u64>, Problem> {
+        let Some(value) = self.if_match.as_ref().filter(|it| *it != "*") else { return Ok(None) };
+        let text = value.to_str().unwrap_or_default().trim_matches('"');
+        let invalid = |rule| Problem::bad_request("header If-Match", rule);
+        let version = u64::from_str_radix(text, 16).map_err(|_| invalid("must be a `version`"))?;
+        self.key.ok_or_else(|| invalid("needs an Idempotency-Key"))?;
+        Ok(Some(version))
     }
 }
 
@@ -190,6 +200,7 @@ impl<S: AsRef<HttpState> + Sync> FromRequestParts<S> for RequestContext {
             method: parts.method.clone(),
             path: parts.uri.path().to_owned(),
             key: idempotency_key(&parts.headers)?,
+            if_match: parts.headers.get("if-match").cloned(),
             wants_backup: parts
                 .headers
                 .get("x-backup")
@@ -361,7 +372,6 @@ impl<T: DeserializeOwned, S: AsRef<HttpState> + Sync> FromRequest<S> for OneOrMa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use axum::http::HeaderValue;
     use proto::{DriverId, RiderId};
 
     #[test]
@@ -410,6 +420,7 @@ mod tests {
                 method: Method::POST,
                 path: path.to_owned(),
                 key: Some(7),
+                if_match: None,
                 wants_backup: false,
                 reader: Reader::new(Identity::Operator, proto::WallMs(0)),
                 principal,

@@ -31,6 +31,17 @@ pub struct RequiredIdempotencyHeader {
     key: String,
 }
 
+/// The header with which an edit names what it has seen.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Header)]
+#[expect(dead_code, reason = "see `IdempotencyHeader`")]
+pub struct VersionHeader {
+    /// The `version` of the record that this change is based on. If the record has another one by
+    /// now, the response is `RECORD_CHANGED`. It needs an `Idempotency-Key`.
+    #[param(rename = "If-Match", pattern = "^\"?[0-9a-f]{16}\"?$")]
+    version: Option<String>,
+}
+
 /// The header with which a driver's phone asks for its copy of the trip.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]

@@ -110,6 +110,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::Unauthorized
         | Code::Forbidden => StatusCode::FORBIDDEN,
         Code::OfferTaken | Code::RefundTooLate | Code::BackupExpired => StatusCode::GONE,
+        Code::RecordChanged => StatusCode::PRECONDITION_FAILED,
         Code::NameTaken
         | Code::TooFewNodes
         | Code::TooManyRevocations

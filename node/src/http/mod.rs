@@ -6,6 +6,7 @@
 pub(crate) mod app_version;
 pub(crate) mod openapi;
 pub(crate) mod stale;
+pub(crate) mod versions;
 
 /// The endpoints of a feature.
 pub(crate) type Routes = http_server::endpoint::Routes<crate::App>;

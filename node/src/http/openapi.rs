@@ -8,7 +8,7 @@ pub(crate) mod formats;
 
 pub(crate) use http_server::openapi::{
     BackupHeader, DriverHeader, IdempotencyHeader, Operations, PartyHeaders,
-    RequiredIdempotencyHeader, RiderHeader,
+    RequiredIdempotencyHeader, RiderHeader, VersionHeader,
 };
 
 use axum::http::StatusCode;
@@ -30,8 +30,8 @@ impl IntoResponses for EvaluateFlags {
 endpoints! {
     RegisterRider: KeyReused;
     ReadRider: RiderNotFound;
-    ChangeRider: RiderNotFound TooManyRevocations KeyReused;
-    ChangeDriver: DriverNotFound TooManyRevocations DriverBusy KeyReused;
+    ChangeRider: RiderNotFound TooManyRevocations RecordChanged KeyReused;
+    ChangeDriver: DriverNotFound TooManyRevocations DriverBusy RecordChanged KeyReused;
     ChangeRiderContacts: RiderNotFound KeyReused;
     ChangeDriverContacts: DriverNotFound KeyReused;
     Quote: BadCoordinate NotServed CityClosed RideTooLong;
@@ -52,7 +52,7 @@ endpoints! {
     AddTip: TripNotFound Unauthorized TipClosed AmountNotRound CardMissing WalletTooLow KeyReused;
     RecordCashPayment: PaymentNotFound PaymentSettled AwaitsRegion KeyReused;
     WriteOffPayment: PaymentNotFound PaymentSettled AwaitsRegion KeyReused;
-    AdjustBalance: DriverNotFound PayoutTooLarge HoldNotFound KeyReused;
+    AdjustBalance: DriverNotFound PayoutTooLarge HoldNotFound RecordChanged KeyReused;
     ChangeWallet: RiderNotFound WalletTooLow KeyReused;
     SplitFare: TripNotFound Unauthorized SplitClosed KeyReused;
     ReadSplit: TripNotFound SplitNotFound;
@@ -79,8 +79,8 @@ endpoints! {
     Explain: BookingNotFound;
     FollowBooking: BookingNotFound;
     OfferBooking: BookingNotFound BookingScheduled BookingAssigned BookingEnded DriverNotFound DriverNotSeen DriverUnsuitable DriverBusy DriverOffline DriverBanned KycRequired KeyReused;
-    ChangeBooking: BookingNotFound Unauthorized BookingEnded InvalidAgreedPrice InvalidTip KeyReused;
-    ReplaceBooking: BookingNotFound BookingAssigned BookingEnded CannotCancelInProgress UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderBanned TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow KeyReused;
+    ChangeBooking: BookingNotFound Unauthorized BookingEnded InvalidAgreedPrice InvalidTip RecordChanged KeyReused;
+    ReplaceBooking: BookingNotFound Unauthorized BookingAssigned BookingEnded CannotCancelInProgress UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderBanned TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow RecordChanged KeyReused;
     SearchAgain: BookingNotFound BookingScheduled BookingAssigned BookingEnded RiderBusy KeyReused;
     CancelBooking: BookingNotFound PriceNotAccepted Unauthorized CannotCancelInProgress BookingEnded KeyReused;
     Decline: DriverNotFound OfferNotFound OfferExpired OfferTaken OfferAlreadyAccepted KeyReused;

@@ -1,7 +1,7 @@
 //! The accounts of all partitions, and the balances of drivers.
 
 use crate::App;
-use crate::http::openapi;
+use crate::http::{openapi, versions};
 use crate::payments::charges::require_idempotency_key;
 use crate::payments::{validate, views};
 use api::{Accounts, AdjustmentsPage, DriverBalances, NewAdjustment};
@@ -73,7 +73,7 @@ access!(adjust: SUPPORT | ACCOUNTANT, Driver);
     path = "/v1/drivers/{id}/adjustments",
     operation_id = "adjust_balance",
     tag = "payments",
-    params(("id" = DriverId, Path), openapi::RequiredIdempotencyHeader),
+    params(("id" = DriverId, Path), openapi::RequiredIdempotencyHeader, openapi::VersionHeader),
     request_body = NewAdjustment,
     responses(
         (status = 201, description = "The balances after it", body = DriverBalances),
@@ -86,7 +86,7 @@ pub(crate) async fn adjust(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewAdjustment>,
 ) -> Reply {
-    let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
+    let idempotency = Some(require_idempotency_key(versions::of_edit(&app, &call, &sent)?)?);
     let (change, reason) = validate::adjustment(sent.value)?;
     if let BalanceChange::Post { adjustment, .. } = change {
         // A driver who has changed their city may still be owed its currency.

@@ -2,8 +2,8 @@
 
 use crate::App;
 use crate::http::app_version::AppVersion;
-use crate::http::openapi;
 use crate::http::stale::{self, Freshness};
+use crate::http::{openapi, versions};
 use crate::logins::{calling_code, check_phone_change, publish_phone_change};
 use crate::people::validate::{self, NewPerson};
 use crate::people::views;
@@ -117,7 +117,7 @@ access!(change_rider: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
     patch,
     path = "/v1/riders/{id}",
     tag = "riders",
-    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
+    params(("id" = RiderId, Path), openapi::IdempotencyHeader, openapi::VersionHeader),
     request_body = RiderChanges,
     responses((status = 200, description = "The rider", body = Rider), openapi::ChangeRider),
 )]
@@ -128,7 +128,7 @@ pub(crate) async fn change_rider(
     mut sent: JsonBody<RiderChanges>,
 ) -> Reply {
     sent.exclude_from_digest("pin");
-    let idempotency = call.idempotency(&sent);
+    let idempotency = versions::of_edit(&app, &call, &sent)?;
     let mut changes = validate::rider_changes(sent.value)?;
     check_phone_change(&app, &call, Party::Rider(rider), &mut changes.phone).await?;
     changes.calling_code = calling_code(&app, Party::Rider(rider));
@@ -152,7 +152,7 @@ access!(change_driver: DRIVER | GATEWAY, Driver);
     patch,
     path = "/v1/drivers/{id}",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader, openapi::VersionHeader),
     request_body = DriverChanges,
     responses((status = 200, description = "The driver", body = Driver), openapi::ChangeDriver),
 )]
@@ -167,7 +167,7 @@ pub(crate) async fn change_driver(
     if let Some(city) = sent.value.city_id {
         check_city_exists(&app, driver, CityId(city))?;
     }
-    let idempotency = call.idempotency(&sent);
+    let idempotency = versions::of_edit(&app, &call, &sent)?;
     let mut changes = validate::driver_changes(&app, sent.value)?;
     check_phone_change(&app, &call, Party::Driver(driver), &mut changes.phone).await?;
     changes.calling_code = calling_code(&app, Party::Driver(driver));

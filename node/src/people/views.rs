@@ -1,5 +1,6 @@
 //! Converts riders, drivers and vehicles to JSON.
 
+use crate::http::versions;
 use domain::matching::dispatch::cost::MISSED_OFFER_TTL_MS;
 use domain::payments::wallet::reserved_amount;
 use http_server::reader::{DataKind, Reader};
@@ -31,6 +32,7 @@ fn wallet_balances(wallet: &Wallet) -> Vec<api::WalletBalance> {
 pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal> {
     reader.require_owner(DataKind::Dispatch, Party::Rider(rider.id))?;
     let balances = wallet_balances(&rider.wallet);
+    let version = versions::text(domain::versions::of_rider(&rider));
     let Rider { id, external_id, name, active, profile, ban, tier, rating, card, unpaid, .. } =
         rider;
     let payment_ids = |is_wanted: fn(Standing) -> bool| {
@@ -38,6 +40,7 @@ pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal>
     };
     Ok(api::Rider {
         rider_id: id,
+        version,
         external_id,
         name,
         locale: profile.locale,
@@ -115,6 +118,7 @@ pub(crate) fn driver(reader: Reader, driver: Driver) -> Result<api::Driver, Refu
     let asked_last_until = driver.idle_since.plus_ms(MISSED_OFFER_TTL_MS);
     let is_asked_last = is_free && driver.has_missed_offer && reader.now() < asked_last_until;
     Ok(api::Driver {
+        version: versions::text(domain::versions::of_driver(&driver)),
         asked_last_until_ms: is_asked_last.then_some(asked_last_until.0),
         balances: balances_of(reader, &driver)?,
         acceptance_rate: rate.map(|bp| f64::from(bp) / f64::from(ONE_BP)),

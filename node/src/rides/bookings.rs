@@ -2,8 +2,8 @@
 
 use crate::App;
 use crate::http::app_version::AppVersion;
-use crate::http::openapi;
 use crate::http::stale::{self, Freshness};
+use crate::http::{openapi, versions};
 use crate::input::place;
 use crate::payments::{charges, wallets};
 use crate::people::{eligibility, parties};
@@ -99,23 +99,23 @@ fn street_rider(app: &App, call: &RequestContext, new: &NewBooking) -> Result<Ri
     Ok(RiderId::street(scope, city.ok_or_else(|| Refusal::from(Code::NotServed))?.0))
 }
 
-access!(replace: DISPATCHER, Booking, metered);
+access!(replace: RIDER | GATEWAY | DISPATCHER, Booking, metered);
 /// Replaces a booking, to change its time, places or vehicle class.
 ///
-/// For staff, who do not send `X-User-ID`. One atomic step cancels the booking without a fee, and
-/// creates a `by_staff` booking from the request body for the same rider. If the new booking is
-/// refused, the old booking stays as it was. Otherwise it has `replaced_by`, and a second
-/// replacement gets `BOOKING_ENDED`. Tracking links and the rider's tip carry over, and the rider
-/// gets one SMS.
+/// One atomic step cancels the booking without a fee, and creates one from the request body for the
+/// same rider. If the new booking is refused, the old booking stays as it was. Otherwise it has
+/// `replaced_by`, and a second replacement gets `BOOKING_ENDED`. Tracking links and the rider's tip
+/// carry over.
 ///
-/// A driver who is on the way becomes free. To keep them, or with the passenger aboard, use
-/// `PUT /v1/trips/{id}/stops`.
+/// A rider can do this until the booking has a driver. Staff can until the pickup, and do not send
+/// `X-User-ID`. Their booking is `by_staff`, and its rider gets one SMS. A driver who is on the way
+/// becomes free. To keep them, or with the passenger aboard, use `PUT /v1/trips/{id}/stops`.
 #[utoipa::path(
     post,
     path = "/v1/bookings/{id}/replace",
     operation_id = "replace_booking",
     tag = "bookings",
-    params(("id" = BookingId, Path), openapi::IdempotencyHeader),
+    params(("id" = BookingId, Path), openapi::RiderHeader, openapi::IdempotencyHeader, openapi::VersionHeader),
     request_body = NewBooking,
     responses((status = 201, description = "The new booking", body = Booking), openapi::ReplaceBooking),
 )]
@@ -126,9 +126,20 @@ pub(crate) async fn replace(
     version: AppVersion,
     mut sent: JsonBody<NewBooking>,
 ) -> Reply {
-    let rider = app.router.send(GetBooking { booking }, call.context()).await.value()?.rider;
-    sent.value.by_staff = true;
-    book(app, call, version, rider, Some(booking), sent).await
+    let own = call.rider_or_staff()?;
+    let old = app.router.send(GetBooking { booking }, call.context()).await.value()?;
+    if let Some(rider) = own {
+        app.cluster_info.require_level(Level::FOURTH)?;
+        if rider != old.rider {
+            return Err(Refusal::from(Code::Unauthorized).into());
+        }
+        // It would spare the rider the fee for a cancellation.
+        if old.trip.is_some() && !old.state.is_over() {
+            return Err(Refusal::from(Code::BookingAssigned).into());
+        }
+    }
+    sent.value.by_staff = own.is_none();
+    book(app, call, version, old.rider, Some(booking), sent).await
 }
 
 /// Creates a booking for a rider. `replaces` is an earlier booking to cancel in the same step.
@@ -140,7 +151,10 @@ async fn book(
     replaces: Option<BookingId>,
     mut sent: JsonBody<NewBooking>,
 ) -> Reply {
-    let idempotency = call.idempotency(&sent);
+    let idempotency = match replaces {
+        Some(_) => versions::of_edit(&app, &call, &sent)?,
+        None => call.idempotency(&sent),
+    };
     let held = sent.value.quote.take().and_then(|text| app.quotes.open(&text));
     let mut request = validate::new_booking(sent.value, rider, &call, || app.rng.pin())?;
     let is_call = request.details.origin == BookingOrigin::Desk;

@@ -2,7 +2,7 @@
 //! extras and the reading of a taximeter.
 
 use crate::App;
-use crate::http::openapi;
+use crate::http::{openapi, versions};
 use crate::rides::{validate, views};
 use api::{AllowedExtras, Booking, BookingChanges, Empty, TripEnd};
 use axum::extract::State;
@@ -39,7 +39,7 @@ access!(change: RIDER | GATEWAY | DISPATCHER, Booking);
     path = "/v1/bookings/{id}",
     operation_id = "change_booking",
     tag = "bookings",
-    params(("id" = BookingId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
+    params(("id" = BookingId, Path), openapi::RiderHeader, openapi::IdempotencyHeader, openapi::VersionHeader),
     request_body = BookingChanges,
     responses((status = 200, description = "The booking", body = Booking), openapi::ChangeBooking),
 )]
@@ -51,7 +51,7 @@ pub(crate) async fn change(
 ) -> Reply {
     let rider = call.rider_or_staff()?;
     let BookingChanges { agreed_minor, tip_minor, .. } = sent.value;
-    let idempotency = call.idempotency(&sent);
+    let idempotency = versions::of_edit(&app, &call, &sent)?;
     let changes = Box::new(validate::changes(sent.value, call.staff())?);
     let command = Command::ChangeBooking { booking, rider, changes };
     let mut served =

@@ -4,6 +4,7 @@ pub(crate) mod dispatch;
 mod privacy;
 mod trip;
 
+use crate::http::versions;
 use crate::people::views::{initiator, names};
 pub(crate) use dispatch::{attempts, search_log};
 use http_server::reader::{DataKind, Reader, Relation};
@@ -146,6 +147,7 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
     let driver_id = driver_of(&booking);
     let relation = reader.relation(DataKind::Dispatch, booking.rider, driver_id)?;
     check_booking_region(&booking)?;
+    let version = (relation != Relation::Driver).then(|| domain::versions::of_booking(&booking));
     let booking = privacy::redact_booking(relation, booking, reader.now());
     let phase = BookingPhase::from(&booking.state);
     // A search that is moving to another region goes on in a moment.
@@ -163,6 +165,7 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         .map(|goods| trip::delivery(relation, goods, booking.requirements.seats));
     let desk = booking.desk.as_deref().cloned().unwrap_or_default();
     Ok(api::Booking {
+        version: version.map(versions::text),
         passenger: desk.passenger.map(|Passenger { name, phone }| api::Passenger {
             name,
             phone: phone.map(|Phone(number)| number),

@@ -67,5 +67,6 @@ mod tracker;
 mod tracking;
 mod travel_times;
 mod typed_text;
+mod versions;
 mod wallets;
 mod years;

@@ -58,7 +58,7 @@ pub(super) fn apply(
     let (words, idempotency) = match words.iter().position(|word| *word == "key") {
         Some(place) => {
             let number = |n: usize| words[place + n].parse().unwrap();
-            (&words[1..place], Some(Idempotency { key: number(1), body: number(2) }))
+            (&words[1..place], Some(Idempotency { key: number(1), body: number(2), version: None }))
         }
         None => (&words[1..], None),
     };

@@ -49,8 +49,11 @@ impl Stage {
         let at = WallMs(words[0].strip_suffix("ms").unwrap().parse().unwrap());
         let key = words.iter().position(|word| *word == "key");
         let number = |place: usize| words[place].parse().unwrap();
-        let idempotency =
-            key.map(|place| Idempotency { key: number(place + 1), body: number(place + 2) });
+        let idempotency = key.map(|place| Idempotency {
+            key: number(place + 1),
+            body: number(place + 2),
+            version: None,
+        });
         match &words[1..key.unwrap_or(words.len())] {
             ["accounts"] => Err(self.accounts()),
             ["debts", who] => Err(vec![self.debts(who)]),

@@ -20,6 +20,9 @@ pub struct Idempotency {
     pub key: u64,
     /// The hash of method, path and body.
     pub body: u64,
+    /// The version of its record that an edit has seen. It comes with a key, because the repeat of
+    /// an edit would find the version that it has made itself. Needs feature level 4.
+    pub version: Option<u64>,
 }
 
 /// The first response to an idempotency key, as stored.
