@@ -1,6 +1,5 @@
 // The frame of the console: address, navigation, search field and sign-in.
 
-/** @import { Url } from './url.js' */
 /** @import { Visit } from './ui.js' */
 
 import { alarms, startAlarms } from './alarm.js';
@@ -17,14 +16,18 @@ import {
     takeToken,
     token,
 } from './api.js';
+import { noteCall } from './desk/drafts.js';
 import { h, mark, show } from './dom.js';
 import { icon } from './icons.js';
 import { pageOf, time } from './format.js';
 import { onIncidents, openIncidents, watchIncidents } from './incidents.js';
 import { readWarnings, warningCount } from './live.js';
 import { readCountry, readLabels } from './names.js';
+import { resumeOutbox } from './outbox.js';
+import { hasRole, mayOpen, probe, readRole } from './role.js';
 import { currentLogin, renewToken, resumeSession, signOut } from './session.js';
 import { failure, head, showDialog } from './ui.js';
+import { startUnfinished, unfinished } from './unfinished.js';
 import * as map from './pages/map.js';
 import * as search from './pages/search.js';
 import { url } from './url.js';
@@ -74,20 +77,8 @@ const tabs = h('nav', { class: 'tabs', 'aria-label': 'Pages' });
 const account = h('div', { class: 'account' });
 const cluster = h('span', { class: 'cluster' });
 let visit = new AbortController();
-/** A request for each page that some staff may not open. @type {Record<string, Url>} */
-const GUARDED = {
-    map: url('/v1/zones'),
-    desk: url('/v1/bookings', { limit: 1 }),
-    emergencies: url('/v1/sos', { limit: 1 }),
-    bills: url('/v1/payments', { limit: 1 }),
-    holds: url('/v1/holds', { limit: 1 }),
-    settings: url('/v1/books'),
-    cluster: url('/v1/cluster/partitions'),
-};
-/** The pages that the user's token does not open. @type {Set<string>} */
-let closed = new Set();
 /** Returns the first page of the user: the map for operators, and the first tab for other staff. */
-const home = () => (closed.has('cluster') && TABS.find(({ name }) => !closed.has(name))?.name) || 'map';
+const home = () => (!mayOpen('cluster') && TABS.find(({ name }) => mayOpen(name))?.name) || 'map';
 
 /** Shows the page of the address. */
 async function route() {
@@ -95,6 +86,7 @@ async function route() {
     const [name = '', id = ''] = path.split('/').map((part) => decoded(part) ?? '');
     const section = name || home();
     visit.abort();
+    dispatchEvent(new Event('page'));
     const { signal } = (visit = new AbortController());
     frame(section === 'bookings' || section === 'trips' ? 'desk' : section);
     const pages = PAGES[section];
@@ -149,7 +141,7 @@ async function watchWarnings() {
     for (;;) {
         // A page's own stream may tell it first.
         await sleep(WARNINGS_MS);
-        const isOperator = !closed.has('cluster') && (token() !== null || !config.tokens);
+        const isOperator = mayOpen('cluster') && (token() !== null || !config.tokens);
         if (isOperator) await readWarnings().catch(() => {});
         count();
     }
@@ -157,8 +149,8 @@ async function watchWarnings() {
 
 /** @param {string} section */
 function frame(section) {
-    const shown = TABS.filter(({ name }) => !closed.has(name) && (name !== 'demo' || config.demo));
-    find.hidden = closed.has('desk');
+    const shown = TABS.filter(({ name }) => mayOpen(name) && (name !== 'demo' || config.demo));
+    find.hidden = !mayOpen('desk');
     show(
         tabs,
         ...shown.map(({ name, label, image }) =>
@@ -223,12 +215,13 @@ function signIn(why) {
                 await check(input.value.trim());
                 dialog.remove();
                 signingIn = null;
-                if (closed.has(location.hash.split(/[/?]/)[1] || 'map')) location.hash = `#/${home()}`;
+                if (!mayOpen(location.hash.split(/[/?]/)[1] || 'map')) location.hash = `#/${home()}`;
                 frame(
                     document.querySelector('.tabs [aria-current]')?.getAttribute('href')?.slice(2) || 'map',
                 );
                 void nameCluster();
                 await readCountry();
+                resumeOutbox();
                 resolve();
             } catch (error) {
                 refused.replaceChildren(failure(error));
@@ -271,28 +264,8 @@ function signIn(why) {
 async function check(text) {
     const response = await probe(url('/v1/cluster'), text);
     if (response.status === 401) throw new Refusal(await response.json());
-    await readRole(text);
-    if (['desk', 'emergencies', 'holds'].every((name) => closed.has(name))) {
-        const problem = await (await probe(url('/v1/sos'), text)).json();
-        closed = new Set();
-        throw new Refusal({ ...problem, detail: 'The token does not belong to staff.' });
-    }
+    if (!(await readRole(text))) throw new Refusal({ detail: 'The token does not belong to staff.' });
     setToken(text);
-}
-
-/** @param {Url} path @param {string} text a token */
-const probe = (path, text) =>
-    fetch(String(path), { headers: { Authorization: `Bearer ${text}` }, cache: 'no-store' });
-
-/**
- * Finds the pages that a token does not open. Its claims do not say, because each login has its own
- * name for the role.
- * @param {string} text
- */
-async function readRole(text) {
-    const isClosed = async (/** @type {[string, Url]} */ [name, path]) =>
-        (await probe(path, text)).status === 403 ? [name] : [];
-    closed = new Set((await Promise.all(Object.entries(GUARDED).map(isClosed))).flat());
 }
 
 /** Shows the name of the cluster, so that no operator changes the wrong one. */
@@ -308,6 +281,26 @@ async function isFirstDay() {
     /** @type {{ documents: { name: string }[] }} */
     const { documents } = await get(url('/v1/documents'));
     return !documents.some(({ name }) => name.startsWith('city.'));
+}
+
+/** Returns true if the user is in the middle of something that a call must not take from them. */
+const isAtWork = () =>
+    main.matches('.page-emergencies.one') ||
+    document.querySelector('dialog[open], main .editor, :is(input, select, textarea):focus') !== null;
+
+/** @param {HashChangeEvent} event */
+function onAddress({ oldURL }) {
+    // The page may have asked for this token, or have shown what another user may see.
+    if (takeToken()) return location.reload();
+    if (hasRole('dispatcher') && noteCall(location.hash)) {
+        const stays = main.matches('.page-desk') || isAtWork();
+        // The same number may call again, which must change the address.
+        history.replaceState(history.state, '', stays ? oldURL : '#/desk');
+        if (stays) return;
+    }
+    void route();
+    // Screen readers continue with the new page.
+    main.focus();
 }
 
 /** @param {SubmitEvent} event */
@@ -345,8 +338,9 @@ const find = h(
 
 document.addEventListener('keydown', (event) => {
     // A call can come on any page. At the desk, the desk handles this key.
-    const isCall = event.altKey && !event.ctrlKey && event.code === 'KeyN' && !closed.has('desk');
-    if (isCall && !main.matches('.page-desk')) location.hash = '#/desk';
+    const isCall = event.altKey && !event.ctrlKey && event.code === 'KeyN' && mayOpen('desk');
+    if (isCall && !main.matches('.page-desk') && !document.querySelector('dialog[open]'))
+        location.hash = '#/desk';
     const typing = event.target instanceof HTMLElement && event.target.matches('input, textarea, select');
     if (event.key !== '/' || typing || document.querySelector('dialog[open]')) return;
     event.preventDefault();
@@ -377,25 +371,14 @@ document.body.prepend(
         find,
         account,
     ),
-    alarms,
+    h('div', { class: 'banners' }, alarms, unfinished),
     main,
     h('div', { id: 'said', role: 'status' }),
 );
 cluster.hidden = true;
 
 await readConfig().catch(() => {});
-addEventListener('hashchange', () => {
-    // The page may have asked for this token, or have shown what another user may see.
-    if (takeToken()) {
-        location.reload();
-        return;
-    }
-    // The open page may handle the new address itself, and stay.
-    if (!main.dispatchEvent(new Event('leave', { cancelable: true }))) return;
-    void route();
-    // Screen readers continue with the new page.
-    main.focus();
-});
+addEventListener('hashchange', onAddress);
 // A token that this tab was given comes before the login of the device.
 if (!token() || location.hash.startsWith('#invite=')) await resumeSession('Hansom', signIn);
 // Emergencies need no majority, so they must not wait for the requests below, which do.
@@ -407,6 +390,8 @@ if (held) await readRole(held).catch(() => {});
 else if (config.tokens) void signIn('');
 if (held || !config.tokens) await Promise.all([readCountry(), readLabels()]);
 if (await isFirstDay().catch(() => false)) history.replaceState(null, '', '#/settings');
+if (hasRole('dispatcher') && noteCall(location.hash)) history.replaceState(null, '', '#/desk');
+startUnfinished();
 void route();
 void nameCluster().catch(() => {});
 onIncidents(new AbortController().signal, count);

@@ -9,17 +9,8 @@
  */
 
 const SVG = 'http://www.w3.org/2000/svg';
-/** Handlers that `show` copies from a new element to the one that stays. */
-const HANDLERS = /** @type {const} */ ([
-    'onclick',
-    'onchange',
-    'oninput',
-    'onsubmit',
-    'onkeydown',
-    'onpointerenter',
-    'onpointerleave',
-    'ontoggle',
-]);
+/** The names of each element's handlers, which `show` copies to the one that stays. @type {WeakMap<Element, string[]>} */
+const handlers = new WeakMap();
 
 /** @param {Element} element @param {(Attributes | Child)[]} contents */
 function fill(element, contents) {
@@ -29,6 +20,7 @@ function fill(element, contents) {
         if (value === null || value === undefined || value === false) continue;
         if (typeof value === 'function') {
             Object.assign(element, { [name]: value });
+            handlers.set(element, [...(handlers.get(element) ?? []), name]);
         } else if (typeof value === 'object') {
             const style = /** @type {HTMLElement} */ (element).style;
             for (const [key, text] of Object.entries(value)) style.setProperty(key, String(text));
@@ -139,7 +131,10 @@ function update(known, child) {
     const to = /** @type {HTMLElement} */ (known);
     // The policy refuses a style as text in an attribute, but not through this property.
     if (to.style.cssText !== from.style.cssText) to.style.cssText = from.style.cssText;
-    for (const name of HANDLERS) if (to[name] !== from[name]) Object.assign(to, { [name]: from[name] });
+    const names = handlers.get(from) ?? [];
+    for (const name of [...(handlers.get(to) ?? []), ...names])
+        Reflect.set(to, name, Reflect.get(from, name));
+    handlers.set(to, names);
     show(known, ...child.childNodes);
 }
 

@@ -28,6 +28,8 @@ import { t } from './texts.js';
 
 /** The pause after a key before the search is sent, in milliseconds. */
 const PAUSE_MS = 120;
+/** The pause before a search without a response is repeated. */
+const AGAIN_MS = 2_000;
 /** The longest text of a search, in characters. */
 const TEXT_MAX = 100;
 
@@ -55,6 +57,8 @@ class PlaceInput {
     /** The last search. It never fails. */
     #search = Promise.resolve();
     #searching = new AbortController();
+    /** True if no node has responded to the last search. */
+    isCutOff = false;
     #list = h('ul', { id: `${this.#id}-list`, role: 'listbox', hidden: true });
     #status = h('small', { id: `${this.#id}-status`, role: 'status' });
 
@@ -127,8 +131,15 @@ class PlaceInput {
         await this.#search;
     }
 
+    /** Searches for a text as if it was typed. @param {string} text */
+    type(text) {
+        this.input.value = text;
+        this.#typed();
+    }
+
     /** Waits for the search, takes its marked result if no place is chosen, and returns the place. */
     async settled() {
+        if (this.isCutOff) this.#typed();
         for (let search; search !== this.#search; await search) search = this.#search;
         const marked = this.#found[this.#marked];
         if (!this.#value && marked) this.#choose(marked);
@@ -137,6 +148,7 @@ class PlaceInput {
 
     /** Ends the running search, and returns the signal for the next. */
     #restart() {
+        this.isCutOff = false;
         this.#searching.abort();
         this.#searching = new AbortController();
         return this.#searching.signal;
@@ -182,10 +194,19 @@ class PlaceInput {
         const { search, near, onpin } = this.#options;
         const places = await search({ text, near: near() }, signal).then(
             ({ places }) => places,
-            () => null,
+            (error) => (error.problem?.retryable ? undefined : null),
         );
         if (signal.aborted) return;
         this.#found = places ?? [];
+        this.isCutOff = places === undefined;
+        this.#say('');
+        if (this.isCutOff) {
+            setTimeout(() => {
+                if (!signal.aborted && this.input.isConnected) this.#search = this.#find(text, signal);
+            }, AGAIN_MS);
+            this.#mark(-1);
+            return this.#say(t('No connection. The search goes on.'));
+        }
         const why = places ? t('No place has this name.') : t('The search has failed.');
         if (!places?.length) this.#say(onpin ? `${why} ${t('Choose the place on the map.')}` : why);
         // A word that does not fit may name another town, so keys that were typed ahead must not take the

@@ -150,7 +150,8 @@ function renewIfDue() {
 export async function signOut() {
     const body = { person: login?.person, secret: login?.secret };
     keep(null);
-    setToken(null);
+    // It has the token, and the drafts of the desk.
+    sessionStorage.clear();
     const options = { body, anonymous: true, retry_timeout_ms: 0, response_timeout_ms: 3_000 };
     if (body.secret) await request('POST', url('/v1/tokens/revoke'), options).catch(() => {});
     location.replace(location.pathname);

@@ -6,28 +6,38 @@
 import { curl, newKey, Refusal } from './api.js';
 import { h, show } from './dom.js';
 import { glyph, icon } from './icons.js';
-import { pageOf, sentence, short, words } from './format.js';
+import { pageOf, sentence, words } from './format.js';
+import { explained, fieldAndRule } from './refusals.js';
+import { mayOpen } from './role.js';
 
 /**
  * A page that is open. `signal` ends with it.
  * @typedef {{ main: HTMLElement, signal: AbortSignal, id: string, query: URLSearchParams }} Visit
  */
 
+/** What stands for an id without a name, by its prefix. @type {Record<string, string>} */
+const KINDS = { bkg: 'Booking', trp: 'Trip', drv: 'Driver', rdr: 'Rider', sos: 'Emergency' };
+/** What accountants open in the place of a record. @type {Record<string, string>} */
+const PAPERS = { drv: 'statement', trp: 'receipt' };
+
 /**
- * Returns a link to the page of an id.
+ * Returns a link to the page of an id, or only the label if the user may open none.
  * @param {string | null | undefined} id
  * @param {Child} [label]
  */
 export function link(id, label) {
     if (!id) return h('span', { class: 'faint' }, '–');
-    const text = label || short(id);
-    return h('a', { class: label ? '' : 'id', href: pageOf(id), title: id }, text);
+    const kind = id.slice(0, 3);
+    const href = mayOpen('desk') ? pageOf(id) : PAPERS[kind] && `#/reports/${PAPERS[kind]}/${id}`;
+    return h(href ? 'a' : 'span', { href }, label || KINDS[kind]);
 }
 
 /** Returns a link to a node on the cluster page. @param {string | null | undefined} node */
 export const nodeLink = (node) =>
     node
-        ? h('a', { class: 'id', href: `#/cluster?node=${node}` }, node)
+        ? mayOpen('cluster')
+            ? h('a', { class: 'id', href: `#/cluster?node=${node}` }, node)
+            : h('span', { class: 'id' }, node)
         : h('span', { class: 'faint' }, 'none');
 
 /** Returns true if riders wait, or data may be lost. @param {string} kind of a warning */
@@ -108,9 +118,18 @@ export async function copied(text) {
     say(done ? 'Copied.' : 'The browser does not allow the page to copy.');
 }
 
-/** Returns the button that copies the page's request. @param {Url[]} paths */
-export const asCurl = (...paths) =>
-    copy('Copy as curl', () => paths.map((path) => curl('GET', path)).join('\n'), 'terminal');
+/** Folds away what only programmers need. @param {Child[]} children */
+export const technical = (...children) =>
+    h('details', { class: 'menu technical' }, h('summary', 'Details'), h('div', ...children));
+
+/** Returns the details of a page: the id in its address, and its requests. @param {Url[]} paths */
+export function asCurl(...paths) {
+    const [id] = /[a-z]{3}_\w+/.exec(location.hash) ?? [];
+    return technical(
+        id && copy('Copy the id', () => id),
+        copy('Copy as curl', () => paths.map((path) => curl('GET', path)).join('\n'), 'terminal'),
+    );
+}
 
 /**
  * Returns a button that leads to a form of the settings. `settings.css` hides it from those who cannot use
@@ -210,7 +229,10 @@ export const empty = (title, text) =>
  * @param {() => void} [again]
  */
 export function failure(error, again) {
-    const problem = error instanceof Refusal ? error.problem : { detail: String(error) };
+    const problem =
+        error instanceof Refusal
+            ? error.problem
+            : { detail: error instanceof Error ? error.message : String(error) };
     const { title, detail, code, trace_id: trace } = problem;
     return h(
         'div',
@@ -218,18 +240,13 @@ export function failure(error, again) {
         icon('warning'),
         h(
             'div',
-            h('strong', sentence(detail ?? title ?? 'The request failed.')),
-            title && title !== detail ? h('p', title) : null,
-            code || trace
-                ? h(
-                      'p',
-                      { class: 'trace' },
-                      code ? h('code', code) : null,
-                      trace
-                          ? h('code', { title: 'The trace id in the logs of all nodes' }, `trace ${trace}`)
-                          : null,
-                  )
-                : null,
+            h('strong', explained(detail ?? title ?? 'The request failed.')),
+            (code || trace) &&
+                h(
+                    'details',
+                    h('summary', 'Details'),
+                    h('p', { class: 'trace' }, h('code', code), detail, trace && h('code', `trace ${trace}`)),
+                ),
         ),
         again ? h('button', { type: 'button', onclick: again }, 'Try again') : null,
     );
@@ -254,7 +271,7 @@ export function single(run) {
  * @param {unknown} error why the last request had no response
  */
 export function outdated(error) {
-    const why = error instanceof Refusal ? sentence(error.message) : 'No node responds.';
+    const why = error instanceof Refusal ? explained(error.message) : 'No node responds.';
     const note = h('p', { class: 'note' }, h('strong', 'This page may be old.'), ` ${why}`);
     return h('div', { key: 'outdated', role: 'status' }, error ? note : null);
 }
@@ -328,6 +345,7 @@ export function change({ title, text, button, danger = false, fields = [], run }
                 if (typeof result === 'string') say(result);
             } catch (error) {
                 refused.replaceChildren(failure(error));
+                focusRefused(form, error);
                 // Without a response, the change may have been made. All later clicks then keep the
                 // key.
                 done ||= error instanceof Refusal && error.problem.retryable === true;
@@ -359,12 +377,20 @@ export function change({ title, text, button, danger = false, fields = [], run }
         const end = () => {
             dialog.close();
             dialog.remove();
+            removeEventListener('page', end);
             resolve(done);
         };
         showDialog(dialog, () => cancel.disabled, end);
         // It must not stand over another page, whose user would confirm the wrong change.
-        addEventListener('hashchange', end, { once: true });
+        addEventListener('page', end);
     });
+}
+
+/** Moves the focus to the field that a refusal names. @param {HTMLFormElement} form @param {unknown} error */
+function focusRefused(form, error) {
+    const [name] = error instanceof Refusal ? fieldAndRule(error.message) : [];
+    const input = name && form.elements.namedItem(name.replace(/_minor$/, ''));
+    if (input instanceof HTMLInputElement) input.select();
 }
 
 /**

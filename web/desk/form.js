@@ -1,46 +1,38 @@
 // The form for a booking. Its fields keep their order whatever the node has responded so far, so a
 // dispatcher can type ahead. Enter leads to the next field.
 
-/** @import { Url } from '../url.js' */
-/** @import { Child } from '../dom.js' */
-/** @import { Booking, Quotes, Trip, Vehicles } from '../dev/types' */
+/** @import { Booking, Quotes, Vehicles } from '../dev/types' */
+/** @import { Order, Step } from '../outbox.js' */
 /** @import { Draft, Place } from './draft.js' */
+/** @import { Edited, Start } from './drafts.js' */
 
-import { newKey, Refusal, request, sleep } from '../api.js';
+import { get, newKey, Refusal, request, sleep } from '../api.js';
 import { h, show } from '../dom.js';
+import { ifMatch, isConflict, merge } from '../edits.js';
 import { icon } from '../icons.js';
-import { distance, duration, money, sentence, words } from '../format.js';
+import { sentence, some, words } from '../format.js';
 import { zoneOf } from '../names.js';
+import { REPEAT_MS, submit } from '../outbox.js';
 import { placeInput } from '../place-input.js';
+import { explained } from '../refusals.js';
 import { single } from '../ui.js';
 import { url } from '../url.js';
 import { momentsOf } from '../zones.js';
 import { Caller } from './caller.js';
-import { laterOf } from './diary.js';
-import { detailsOf, LATER_MAX, Mistake, OUT_OF_RANGE, repeated, rideOf, timesOf } from './draft.js';
+import { laterOf, restOfSeries } from './diary.js';
+import { copyOf, detailsOf, LATER_MAX, Mistake, OUT_OF_RANGE, repeated, rideOf, timesOf } from './draft.js';
+import { currentDraft, drafts, draftsAside, keepDraft, nextDraft, waitingCalls } from './drafts.js';
 import { addressOf } from './jobs.js';
-import { dateOf, dayAndTime, dayOf, examples, pickupsAt } from './when.js';
+import { paymentMethods, priceOf } from './quote.js';
+import { movedSteps, seriesSteps, step } from './steps.js';
+import { dateOf, dayOf, examples, onDay, pickupsAt } from './when.js';
 
 const STOPS_MAX = 3;
 /** A price is requested after this pause in typing, in milliseconds. */
 const TYPING_MS = 200;
-/** The most calls that wait for the form. Whoever called before those has hung up. */
-const WAITING_CALLERS_MAX = 5;
-/**
- * The numbers that called while the form had another booking, the oldest first. They stay while another page
- * is open. @type {string[]}
- */
-const waitingCallers = [];
+/** How long a search for a place waits for a node before it says so, in milliseconds. */
+const SEARCH_MS = 1_500;
 
-/** The form's words for fields that the API names otherwise. @type {Record<string, string>} */
-const LABELS = {
-    pickup_at: 'When',
-    vehicle_type: 'Class',
-    payment_method: 'Pays by',
-    capabilities: 'Needs',
-    call_sign: 'Car',
-    lead_ms: 'Send ahead',
-};
 /** What a dispatcher can do about a refusal. @type {Record<string, string>} */
 const ADVICE = {
     PRICE_CHANGED: 'The price has changed. Tell the caller the new one, and book again.',
@@ -58,11 +50,6 @@ const ADVICE = {
  * @property {(booking: Booking) => void} booked
  * @property {(rider: string) => number} underWay counts a rider's open jobs that are not for later
  */
-/**
- * The booking that the form changes. `before` is the first input, without stops and destination.
- * @typedef {{ booking: Booking, trip: Trip | null, before?: string }} Edited
- */
-/** @typedef {{ method?: string, path: Url, body: Record<string, unknown> }} Step */
 
 export class BookingForm {
     #desk;
@@ -98,7 +85,9 @@ export class BookingForm {
     #price = h('div', { class: 'quote', 'aria-live': 'polite' });
     #title = h('h2', { id: 'new-booking' });
     #dates = h('p', { class: 'dates' });
-    #waiting = h('div', { class: 'result', role: 'status' });
+    #aside = h('p', { class: 'dates' });
+    #movesRest = h('input', { type: 'checkbox' });
+    #series = h('label', { class: 'tick', hidden: true }, this.#movesRest, h('span'));
     #result = h('div', { class: 'result', role: 'status' });
     #submit = h('button', { type: 'submit', class: 'primary' });
     element = h(
@@ -109,13 +98,13 @@ export class BookingForm {
             this.#title,
             h(
                 'button',
-                { type: 'button', class: 'quiet small', onclick: () => this.begin() },
+                { type: 'button', class: 'quiet small', onclick: () => this.next() },
                 'Clear',
                 h('kbd', 'Alt+N'),
             ),
         ),
         this.#fields,
-        h('footer', this.#waiting, this.#result, this.#dates, this.#price, this.#submit),
+        h('footer', this.#aside, this.#series, this.#result, this.#dates, this.#price, this.#submit),
     );
     /**
      * The prices that are shown, and for which request.
@@ -125,15 +114,14 @@ export class BookingForm {
     #quoting = new AbortController();
     /** The payment method that the dispatcher has chosen. Empty for the usual one. */
     #payment = '';
-    /**
-     * Requests whose result is not known. They are sent again as they were, so that no second booking
-     * results. @type {Map<string, { body: unknown, key: string }>}
-     */
-    #unconfirmed = new Map();
-    /** The requests that book the form, one for each date, and how many have succeeded. */
-    #plan = { steps: /** @type {Step[]} */ ([]), done: 0 };
+    /** The keys with which new callers are registered, so that a second try makes no second record. */
+    #registrations = /** @type {Map<string, string>} */ (new Map());
+    /** Ends when the desk is left. */
+    #visit = AbortSignal.abort();
     /** @type {Edited | null} */
     #edited = null;
+    /** The caller of a draft, while their record is being read. @type {string | undefined} */
+    #riderId;
     #isSending = false;
     send = single(() => this.#send());
 
@@ -147,6 +135,7 @@ export class BookingForm {
         this.#fields.addEventListener('keydown', (event) => this.#pressed(event));
         this.#fields.addEventListener('input', ({ target }) => {
             if (target === this.#control('payment')) this.#payment = this.#control('payment').value;
+            if (target === this.#caller.input) this.#riderId = undefined;
             show(this.#result);
             this.#changed();
         });
@@ -168,39 +157,55 @@ export class BookingForm {
         this.#control('needs').replaceChildren(h('option', { value: '' }, 'Nothing'), ...needs.map(option));
     }
 
-    /**
-     * Begins a booking, with an empty form or with a draft.
-     * @param {{ draft: Draft, caller: string, rider?: string | undefined, edited?: Edited | null }} [start]
-     */
-    begin(start) {
-        if (this.#isSending) return;
-        this.#unconfirmed.clear();
-        this.#plan = { steps: [], done: 0 };
-        this.#edited = start?.edited ?? null;
+    /** Shows the input that the tab has kept, and takes calls from now on. @param {AbortSignal} signal */
+    resume(signal) {
+        this.#visit = signal;
+        const reopen = () => this.#isSending || this.#begin(currentDraft() ?? nextDraft());
+        drafts.addEventListener('open', reopen, { signal });
+        drafts.addEventListener('change', () => this.#takeCall(), { signal });
+        reopen();
+    }
+
+    /** Drops the input, and goes on to a draft that was pushed aside, to a call, or to an empty form. */
+    next() {
+        if (!this.#isSending) this.#begin(nextDraft());
+    }
+
+    /** Takes a call at once if the dispatcher only waits for one. */
+    #takeCall() {
+        const focused = document.activeElement;
+        const isElsewhere = focused?.closest('dialog, .board, .beside, .top');
+        if (waitingCalls().length && !currentDraft() && !isElsewhere) this.next();
+    }
+
+    /** @param {Start} start */
+    #begin({ draft, caller, rider, edited = null, texts = [] }) {
+        this.#edited = edited;
         this.#payment = '';
         this.element.reset();
         show(this.#result);
         this.#desk.pin(null);
-        this.#fill(start?.draft ?? { places: [null, null], values: {} });
-        this.#caller.set(start?.caller ?? waitingCallers.shift() ?? '', start?.rider);
-        this.#showWaitingCallers();
-        if (this.#edited) this.#edited.before ??= this.#besidesWay();
-        (this.#isAboard() ? this.#destination : start?.rider ? this.#pickup : this.#caller).input.focus();
+        this.#fill(draft);
+        for (const [n, field] of this.#places().entries()) if (!field.value && texts[n]) field.type(texts[n]);
+        this.#caller.set(caller, rider);
+        this.#riderId = rider;
+        if (edited) edited.before ??= this.#besidesWay();
+        this.#keep();
+        void this.#offerSeries(edited);
+        show(this.#aside, draftsAside() > 0 && 'The booking that you had begun comes back after this one.');
+        (this.#isAboard() ? this.#destination : rider ? this.#pickup : this.#caller).input.focus();
     }
 
-    /** Takes the number of a call. It waits if the form has a half-typed booking. @param {string} number */
-    takeCall(number) {
-        const isBegun = [this.#caller, ...this.#places()].some(({ input }) => input.value);
-        if (!waitingCallers.includes(number)) waitingCallers.push(number);
-        waitingCallers.splice(0, waitingCallers.length - WAITING_CALLERS_MAX);
-        if (isBegun) this.#showWaitingCallers();
-        else this.begin();
-    }
-
-    #showWaitingCallers() {
-        const calling = `${waitingCallers.join(', ')} ${waitingCallers.length > 1 ? 'are' : 'is'} calling.`;
-        const note = h('p', `${calling} They come next, after this booking or Alt+N.`);
-        show(this.#waiting, waitingCallers.length ? note : null);
+    /** Offers to move the rest of a series with the ride that is edited. @param {Edited | null} edited */
+    async #offerSeries(edited) {
+        this.#series.hidden = true;
+        if (edited?.booking.status !== 'SCHEDULED') return;
+        const { length } = await restOfSeries(edited.booking).catch(() => []);
+        if (edited !== this.#edited) return;
+        this.#series.hidden = !length;
+        this.#series.lastChild?.replaceWith(
+            h('span', `Move the ${some(length, 'later ride')} to this time too`),
+        );
     }
 
     #isAboard() {
@@ -212,16 +217,22 @@ export class BookingForm {
         return JSON.stringify([this.#pickup.value, { ...this.#draft().values, payment: this.#payment }]);
     }
 
-    /** Returns all input, as {@link begin} takes it. */
-    saved() {
+    /** @returns {Start} */
+    #input() {
         const { places, values } = this.#draft();
-        const draft = { places, values: { ...values, payment: this.#payment } };
         return {
-            draft,
+            draft: { places, values: { ...values, payment: this.#payment } },
             caller: this.#caller.input.value,
-            rider: this.#caller.rider?.rider_id,
+            rider: this.#caller.rider?.rider_id ?? this.#riderId,
             edited: this.#edited,
+            texts: this.#places().map(({ input }) => input.value),
         };
+    }
+
+    #keep() {
+        if (this.#isSending || this.#visit.aborted) return;
+        const isTyped = this.#controls().some(({ localName, value }) => localName === 'input' && value);
+        keepDraft(isTyped ? this.#input() : null);
     }
 
     /** Adds a field for a stop on the way. One that stays empty is ignored. */
@@ -282,7 +293,8 @@ export class BookingForm {
             label,
             name,
             placeholder: 'Address or place',
-            search: (body, signal) => request('POST', url('/v1/places/search'), { body, signal }),
+            search: (body, signal) =>
+                request('POST', url('/v1/places/search'), { body, signal, retry_timeout_ms: SEARCH_MS }),
             near: () => this.#desk.near(),
             suggestions: () => this.#caller.places(),
             onchange: () => {
@@ -327,6 +339,8 @@ export class BookingForm {
     #draft() {
         const own = this.#controls().filter(({ role }) => role !== 'combobox');
         const values = Object.fromEntries(own.map(({ name, value }) => [name, value.trim()]));
+        const day_ms = this.#edited?.booking.pickup_at_ms;
+        if (day_ms && values.when) values.when = onDay(values.when, dateOf(day_ms, zoneOf(this.#city)));
         return { places: this.#places().map(({ value }) => value), values };
     }
 
@@ -361,6 +375,7 @@ export class BookingForm {
     }
 
     #changed() {
+        this.#keep();
         this.#quoting.abort();
         const { signal } = (this.#quoting = new AbortController());
         if (this.#quoted && this.#quoted.of !== this.#quoteKey()) this.#quoted = null;
@@ -371,7 +386,7 @@ export class BookingForm {
             .then(() => this.#quote(signal))
             .then(
                 () => this.#draw(),
-                (error) => signal.aborted || this.#draw(explained(error)),
+                (error) => signal.aborted || this.#draw(adviceFor(error)),
             );
     }
 
@@ -438,12 +453,10 @@ export class BookingForm {
             'Without a destination, the driven way decides the price.';
         const none = quotes ? 'This class does not serve this ride.' : (whyNoPrice ?? open);
         show(this.#price, ...(quotes && ride ? priceOf(quotes, ride, isAgreed, this.#desk.now()) : [none]));
-        const label =
-            this.#unconfirmed.size && !this.#isSending ? 'Send again' : this.#edited ? 'Save' : 'Book';
         this.#drawDiary();
-        show(this.#submit, label, h('kbd', 'Ctrl+Enter'));
+        show(this.#submit, this.#edited ? 'Save' : 'Book', h('kbd', 'Ctrl+Enter'));
         this.#submit.setAttribute('aria-busy', String(this.#isSending));
-        this.#fields.inert = this.#isSending || this.#unconfirmed.size > 0;
+        this.#fields.inert = this.#isSending;
     }
 
     /** Lists the dates of a series, and locks what an edit cannot change. */
@@ -466,64 +479,96 @@ export class BookingForm {
         this.#isSending = true;
         show(this.#result);
         this.#draw();
+        /** @type {Order | undefined} */
+        let order;
         try {
-            const booking = await this.#book();
-            const { length } = this.#plan.steps;
-            const what = this.#edited ? 'Changed' : length > 1 ? `${length} rides booked` : 'Booked';
-            const name = booking.passenger?.name ?? this.#caller.rider?.name ?? 'a caller without a number';
-            this.#isSending = false;
-            this.begin();
-            const code = booking.delivery?.code && ` The code for the handover is ${booking.delivery.code}.`;
-            // After typing ahead, the dispatcher has not seen which places the search has chosen.
-            const way = h('small', `${addressOf(booking.pickup)} → ${addressOf(booking.destination)}`);
-            show(
-                this.#result,
-                h('p', { class: 'booked' }, icon('check'), h('span', `${what} for ${name}.`, code, way)),
-            );
-            this.#desk.booked(booking);
+            order = await this.#order();
+            // The desk may have been opened anew meanwhile, and shows this draft again.
+            if (!this.#visit.aborted || !document.querySelector('form.booking')) await this.#deliver(order);
         } catch (error) {
+            const said = await this.#afterRefusal(error, order);
             this.#isSending = false;
-            if (error instanceof Refusal && error.problem.code === 'PRICE_CHANGED') this.#quoted = null;
             this.#changed();
-            const unsure = this.#unconfirmed.size
-                ? ' It may be booked. Sending it again books it only once.'
-                : '';
-            const part = unsure ? '' : this.#dropPlan();
-            show(this.#result, h('p', { class: 'bad' }, icon('warning'), explained(error) + unsure + part));
-            const next =
-                error instanceof Mistake ? this.#control(error.field) : unsure ? this.#submit : focused;
+            show(this.#result, h('p', { class: 'bad' }, icon('warning'), said));
+            const next = error instanceof Mistake ? this.#control(error.field) : focused;
             if (next instanceof HTMLElement) next.focus();
         }
     }
 
-    /**
-     * Books or saves. After a lost response, it goes on with the same request.
-     * @returns {Promise<Booking>}
-     */
-    async #book() {
-        const plan = this.#plan;
-        if (!plan.steps.length) plan.steps = await this.#steps();
-        let response;
-        for (const { method, path, body } of plan.steps.slice(plan.done)) {
-            response = await this.#post(path, body, method);
-            plan.done += 1;
-        }
+    /** Hands an order to the outbox, and goes on to the next booking. @param {Order} order */
+    async #deliver(order) {
+        const [edited, caller] = [this.#edited, this.#caller.rider?.name];
+        keepDraft(null);
+        const response = await submit(order, this.#visit);
+        this.#isSending = false;
+        if (this.#visit.aborted) return;
+        const opened = currentDraft();
+        if (opened) this.#begin(opened);
+        else this.next();
+        if (!response) return;
         // A new way has the trip as its response.
-        return plan.steps[0]?.method ? { ...this.#edited?.booking, ...response } : response;
+        /** @type {Booking} */
+        const booking = order.steps[0]?.method === 'PUT' ? { ...edited?.booking, ...response } : response;
+        const { length } = order.steps;
+        const done = edited ? 'changed' : 'booked';
+        const what = length > 1 ? `${length} rides ${done}` : sentence(done);
+        const name = booking.passenger?.name ?? caller ?? 'a caller without a number';
+        const code = booking.delivery?.code && ` The code for the handover is ${booking.delivery.code}.`;
+        // After typing ahead, the dispatcher has not seen which places the search has chosen.
+        const way = h('small', `${addressOf(booking.pickup)} → ${addressOf(booking.destination)}`);
+        show(
+            this.#result,
+            h('p', { class: 'booked' }, icon('check'), h('span', `${what} for ${name}.`, code, way)),
+        );
+        this.#desk.booked(booking);
     }
 
     /**
-     * After a refusal, leaves only the missing dates of a series in the form. Returns what to say about that.
+     * Brings the form up to date after a refusal, and returns what to say.
+     * @param {unknown} error
+     * @param {Order | undefined} order
      */
-    #dropPlan() {
-        const { steps, done } = this.#plan;
-        this.#plan = { steps: [], done: 0 };
-        if (!done) return '';
-        const [when, zone] = [this.#control('when'), zoneOf(this.#city)];
-        const [next = 0] = momentsOf(String(steps[done]?.body.pickup_at), zone);
-        when.value = when.value.replace(/(from +.+? +)?until/i, `from ${dateOf(next, zone)} until`);
-        this.#changed();
-        return ` ${done} of ${steps.length} rides are booked, without an SMS. The form now has the others.`;
+    async #afterRefusal(error, order) {
+        if (error instanceof Refusal && error.problem.code === 'PRICE_CHANGED') this.#quoted = null;
+        const { steps = [], done = 0 } = order ?? {};
+        const { when } = steps[done] ?? {};
+        if (done && when) this.#control('when').value = when;
+        if (done && this.#edited) void this.#offerSeries(this.#edited);
+        const how = this.#edited ? 'changed' : 'booked';
+        const part = done
+            ? ` ${done} of ${steps.length} rides are ${how}, without an SMS. The form now has the others.`
+            : '';
+        return (isConflict(error) ? await this.#takeOtherChange().catch(adviceFor) : adviceFor(error)) + part;
+    }
+
+    /** Takes over what another person has changed in the edited booking. Returns what to say about that. */
+    async #takeOtherChange() {
+        const edited = /** @type {Edited} */ (this.#edited);
+        const newer = await get(url('/v1/bookings/{id}', { id: edited.booking.booking_id }));
+        const valuesOf = (/** @type {Booking} */ booking) => copyOf(booking, 0).values;
+        const [{ places, values: own }, theirs] = [this.#input().draft, valuesOf(newer)];
+        const { values, taken, clashes } = merge(valuesOf(edited.booking), own, theirs);
+        edited.booking = newer;
+        this.#fill({ places, values });
+        const label = (/** @type {string} */ name) => this.#control(name).previousElementSibling?.textContent;
+        return [
+            'Not saved yet, because another change came first.',
+            taken.length > 0 && `The form now has it: ${taken.map(label).join(', ')}.`,
+            ...clashes.map((name) => `${label(name)} was saved as “${theirs[name]}”, and yours replaces it.`),
+            'Check it, and save again.',
+        ]
+            .filter(Boolean)
+            .join(' ');
+    }
+
+    /** @returns {Promise<Order>} */
+    async #order() {
+        const steps = await this.#steps();
+        const start = this.#input();
+        const who = start.draft.values.name || this.#caller.rider?.name || 'a caller without a number';
+        const kind = this.#edited ? 'change' : steps.length > 1 ? 'series' : 'booking';
+        const what = `the ${kind} for ${who} from ${this.#pickup.input.value}`;
+        return { what, steps, done: 0, start, until_ms: Date.now() + REPEAT_MS };
     }
 
     /**
@@ -537,7 +582,7 @@ export class BookingForm {
         if (!trip || !keepsCar) return null;
         const { stops, destination } = rideOf({ ...draft, values: {} }, 0, undefined);
         const body = { stops, destination, stops_version: trip.stops_version ?? 0 };
-        return { method: 'PUT', path: url('/v1/trips/{id}/stops', { id: trip.trip_id }), body };
+        return { ...step(url('/v1/trips/{id}/stops', { id: trip.trip_id }), body), method: 'PUT' };
     }
 
     /** Refuses a series that would be booked only in part. @param {number} rides */
@@ -576,7 +621,12 @@ export class BookingForm {
             );
         for (const field of this.#places()) {
             if (!(await field.settled()) && field.input.value.trim())
-                throw new Mistake(field.input.name, `“${field.input.value}” was not found.`);
+                throw new Mistake(
+                    field.input.name,
+                    field.isCutOff
+                        ? `There is no connection, so “${field.input.value}” could not be looked up.`
+                        : `“${field.input.value}” was not found.`,
+                );
         }
         const draft = this.#draft();
         const { values } = draft;
@@ -595,7 +645,7 @@ export class BookingForm {
             (await this.#quote()).currency,
             rider || phone ? name : 'Passenger',
         );
-        if (!rider && phone) this.#caller.registered(await this.#post(url('/v1/riders'), { name, phone }));
+        if (!rider && phone) await this.#register({ name, phone });
         const { pickup_at_ms } = await this.#quote();
         this.#draw();
         const ride = this.#ride();
@@ -609,34 +659,22 @@ export class BookingForm {
             payment_method: this.#control('payment').value,
             quote: ride.quote,
         };
-        if (this.#edited)
-            return [
-                { path: url('/v1/bookings/{id}/replace', { id: this.#edited.booking.booking_id }), body },
-            ];
-        const path = url('/v1/bookings');
-        if (times.length < 2) return [{ path, body }];
-        // The quote is for the first date. The last ride sends the SMS about all.
-        return times.map((pickup_at, n) => {
-            const confirm_rides = n === times.length - 1 ? times.length : 0;
-            return { path, body: { ...body, pickup_at, confirm_rides, quote: n ? undefined : ride.quote } };
-        });
+        if (!this.#edited) return seriesSteps(body, times, values.when ?? '', this.#headers());
+        const { booking } = this.#edited;
+        const rest = this.#movesRest.checked && times[0] ? await restOfSeries(booking) : [];
+        const path = url('/v1/bookings/{id}/replace', { id: booking.booking_id });
+        return [
+            ...movedSteps(rest, pickup_at_ms ?? 0, this.#desk.now()),
+            // The last ride sends the SMS about all.
+            step(path, { ...body, confirm_rides: rest.length + 1 }, ifMatch(booking)),
+        ];
     }
 
-    /**
-     * Sends a change, or repeats the one whose result is not known.
-     * @param {Url} path
-     * @param {unknown} body
-     */
-    async #post(path, body, method = 'POST') {
-        const sent = this.#unconfirmed.get(String(path)) ?? { body, key: newKey() };
-        this.#unconfirmed.delete(String(path));
-        try {
-            return await request(method, path, { ...sent, headers: this.#edited ? {} : this.#headers() });
-        } catch (error) {
-            if (error instanceof Refusal && error.problem.retryable)
-                this.#unconfirmed.set(String(path), sent);
-            throw error;
-        }
+    /** @param {{ name: string, phone: string }} body */
+    async #register(body) {
+        const key = this.#registrations.get(JSON.stringify(body)) ?? newKey();
+        this.#registrations.set(JSON.stringify(body), key);
+        this.#caller.registered(await request('POST', url('/v1/riders'), { body, key }));
     }
 }
 
@@ -652,67 +690,11 @@ function choice(label, name, options) {
 }
 
 /** @param {unknown} error */
-function explained(error) {
+function adviceFor(error) {
     if (!(error instanceof Refusal)) return String(error);
-    if (error.message.startsWith('call_sign: ')) return `${error.message.replace('call_sign', 'Car')}.`;
+    if (error instanceof Mistake) return error.message;
     if (error.message.startsWith('agreed_minor:'))
         return 'The agreed price must be an amount that can be paid, and at most ten times the price by the tariff.';
     if (error.message.startsWith('pickup_at: must be from')) return OUT_OF_RANGE;
-    const text = error.message.replace(
-        /^[a-z_.]+(?=: )/,
-        (name) => LABELS[name] ?? words(name).replaceAll('.', ' '),
-    );
-    return ADVICE[error.problem.code ?? ''] ?? sentence(text).replace(/(?<![.!?])$/, '.');
-}
-
-/**
- * Returns how a caller can pay, the usual way first.
- * @param {string[]} allowed by the policy. None means that the cluster collects nothing.
- * @param {Caller['rider']} rider
- */
-function paymentMethods(allowed, rider) {
-    /** @type {Record<string, boolean>} */
-    const has = { CARD: !!rider?.card, WALLET: !!rider?.balances?.length };
-    const possible = allowed.filter((method) => has[method] ?? true);
-    const methods = possible.length ? possible : allowed.length ? allowed : ['CASH'];
-    const isCash = (/** @type {string} */ method) => Number(method === 'CASH');
-    return [...(rider?.account ? ['ACCOUNT'] : []), ...methods.toSorted((a, b) => isCash(b) - isCash(a))];
-}
-
-/**
- * Returns what the dispatcher tells the caller: the price, and when the car comes.
- * @param {Quotes} quotes
- * @param {Quotes['rides'][number]} ride
- * @param {boolean} isAgreed
- * @param {number} now
- * @returns {Child[]}
- */
-function priceOf(
-    { currency, distance_m, duration_s, guessed, pickup_at_ms, time_zone },
-    ride,
-    isAgreed,
-    now,
-) {
-    const zone = time_zone ?? undefined;
-    const minutes = (/** @type {number} */ s) => duration(Math.max(120, Math.ceil(s / 60) * 60));
-    const comes = pickup_at_ms
-        ? `Pickup ${dayAndTime(pickup_at_ms, now, zone)}`
-        : typeof ride.pickup_s === 'number'
-          ? `Car in ${minutes(ride.pickup_s)}`
-          : ride.all_busy
-            ? 'All cars are busy'
-            : 'No free car is near';
-    const kind = isAgreed ? 'by the tariff' : ride.low_minor === ride.high_minor ? 'fixed' : 'estimated';
-    return [
-        h(
-            'div',
-            h('b', money(ride.expected_minor ?? 0, currency)),
-            h('small', ride.surge > 1 ? `${kind}, surge ×${ride.surge}` : kind),
-        ),
-        h(
-            'div',
-            h('strong', comes),
-            h('small', `${distance(distance_m)}, ${minutes(duration_s)}`, guessed && ' (a guess)'),
-        ),
-    ];
+    return ADVICE[error.problem.code ?? ''] ?? explained(error.message);
 }

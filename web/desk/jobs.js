@@ -121,7 +121,9 @@ export function carNote(job) {
     if (isCashDue(job)) return 'The car gets no offers until its driver or you report the cash.';
     if (car?.left_without_start)
         return 'The car has left the pickup without Start. The passenger may be in it.';
-    return car?.silent ? "The driver's phone has been silent for over a minute." : '';
+    if (!car?.silent) return '';
+    const minutes = Math.floor((car.position_age_sec ?? 0) / 60);
+    return `The driver's phone has been silent for ${minutes > 1 ? `${minutes} minutes` : 'over a minute'}.`;
 }
 
 /** Returns the name of the person who rides. @param {LiveJob} job */

@@ -9,7 +9,7 @@ import { h, show } from '../dom.js';
 import { glyph } from '../icons.js';
 import { duration, money, sentence, some, words } from '../format.js';
 import { itineraryList } from '../itinerary.js';
-import { labelOf, zoneOf } from '../names.js';
+import { labelOf, loadNames, nameOf, zoneOf } from '../names.js';
 import { ask, changes } from '../pages/booking-actions.js';
 import { reasonText } from '../reasons.js';
 import { call, facts, failure, link } from '../ui.js';
@@ -112,7 +112,7 @@ export class JobPanel {
         const [job, known] = [this.#job, this.#details];
         if (!job || !known) return [];
         const all = changes({ ...known, payment: null }, nameIn(job));
-        if (!this.#desk.mayBook) return all.filter(({ key }) => key === 'C' || key === 'L');
+        if (!this.#desk.mayBook) return all;
         if (job.status === 'IN_PROGRESS' && (job.share || job.delivery)) return all;
         const { status, replaced_by } = known.booking;
         const isOpen = ['SCHEDULED', 'PENDING', 'ASSIGNED'].includes(status);
@@ -165,6 +165,9 @@ export class JobPanel {
     }
 }
 
+/** Returns the drivers who hold an offer for a booking. @param {Booking} booking */
+const askedBy = ({ offers }) => offers.filter(({ status }) => status === 'PENDING').map((it) => it.driver_id);
+
 /** @param {LiveJob} job @param {AbortSignal} signal @returns {Promise<Details>} */
 async function details({ booking_id, car, status }, signal) {
     const isDriven = car && ['ASSIGNED', 'ARRIVED', 'IN_PROGRESS'].includes(status);
@@ -178,7 +181,7 @@ async function details({ booking_id, car, status }, signal) {
             ? get(url('/v1/drivers/{id}/itinerary', { id: car.driver_id }), once).catch(() => null)
             : null,
     ]);
-    signal.throwIfAborted();
+    await loadNames(askedBy(booking), signal);
     /** @type {Itinerary['stops']} */
     const stops = itinerary?.stops ?? [];
     const hasOthers = stops.some((stop) => stop.booking_id !== booking_id);
@@ -226,6 +229,7 @@ function rows(job, known, now) {
         ['Recipient', line(recipient?.name, call(recipient?.phone))],
         ['Note', booking?.note || booking?.delivery?.note],
         ['Promised to', job.call_sign && job.promise_ended ? `${job.call_sign}, no longer` : job.call_sign],
+        ['Offered to', booking && line(...askedBy(booking).map((id) => link(id, nameOf(id))))],
         ['Driver', car && line(link(car.driver_id, car.driver_name), call(trip?.driver.phone))],
         [
             'Car',

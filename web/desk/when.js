@@ -124,6 +124,16 @@ export function pickupAt(text, now, timeZone) {
 }
 
 /**
+ * Puts a date before a text that has only a time of day. Other texts stay as they are.
+ * @param {string} text
+ * @param {string} date
+ */
+export function onDay(text, date) {
+    const [whole, day] = PICKUP.exec(text.trim().toLowerCase()) ?? [];
+    return whole && !day ? `${date} ${text}` : text;
+}
+
+/**
  * Returns the `pickup_at` of each ride that a text names: none for a ride at once, and `null` if the text is
  * no time. Besides what {@link pickupAt} reads, it may be a series: `mon-fri 7:30 until 31.1.`, or
  * `mon,thu 7:30 from 7.1. until 31.1.`.

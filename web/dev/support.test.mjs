@@ -8,6 +8,7 @@ class Element {
     children = [];
     listeners = {};
     isConnected = true;
+    elements = { namedItem: () => null };
     append(...children) {
         this.children.push(...children);
     }
@@ -42,6 +43,7 @@ Object.assign(globalThis, {
         *[Symbol.iterator]() {}
     },
     addEventListener() {},
+    removeEventListener() {},
     getComputedStyle: () => null,
     matchMedia: () => ({ matches: false }),
     sessionStorage: { getItem: () => null },

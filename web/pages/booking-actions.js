@@ -4,11 +4,14 @@
 /** @import { Booking, ListedDriver, Nearby, Payment, Receipt, Trip } from '../dev/types' */
 /** @import { Change, Question } from './bill-actions.js' */
 
-import { get, Refusal, request } from '../api.js';
+import { get, newKey, Refusal, request } from '../api.js';
 import { restOfSeries } from '../desk/diary.js';
 import { h } from '../dom.js';
-import { distance, money, sentence, short, typed, words } from '../format.js';
-import { loadNames, nameOf } from '../names.js';
+import { ifMatch, isConflict, merge } from '../edits.js';
+import { distance, money, sentence, typed } from '../format.js';
+import { labelOf, loadNames, nameOf } from '../names.js';
+import { explained } from '../refusals.js';
+import { hasRole } from '../role.js';
 import { change, copied, REASON, say } from '../ui.js';
 import { url } from '../url.js';
 import { amountOf, billChanges, button, paidChanges } from './bill-actions.js';
@@ -57,7 +60,7 @@ export async function ask({ question }) {
     try {
         asked = await question();
     } catch (error) {
-        say(error instanceof Refusal ? sentence(error.message) : String(error));
+        say(error instanceof Refusal ? explained(error.message) : String(error));
     }
     isPreparing = false;
     return asked ? change(asked) : false;
@@ -70,6 +73,21 @@ export async function ask({ question }) {
  * @returns {Change[]}
  */
 export function changes({ booking, trip, payment, receipt }, name) {
+    const ofRide = rideChanges(booking, trip, name);
+    // Support may cancel a ride and share it, but not dispatch it.
+    if (ofRide) return ofRide.filter(({ key }) => hasRole('dispatcher') || key === 'C' || key === 'L');
+    if (payment?.status === 'PAID') return paidChanges(payment, name, trip, receipt);
+    return payment ? billChanges(payment, name) : [];
+}
+
+/**
+ * Returns the changes of a ride that the desk still has to do with; `null` for any other.
+ * @param {Booking} booking
+ * @param {Trip | null} trip
+ * @param {string} name of the person who rides
+ * @returns {Change[] | null}
+ */
+function rideChanges(booking, trip, name) {
     const path = url('/v1/bookings/{id}', { id: booking.booking_id });
     const cancel = (/** @type {string} */ effect) =>
         button('Cancel booking', 'C', () => cancelOf(booking, name, effect));
@@ -111,8 +129,7 @@ export function changes({ booking, trip, payment, receipt }, name) {
     if (trip?.payment_method === 'CASH' && trip.payment_status === 'PENDING') {
         return [button('Report the cash', 'P', () => cashOf(trip, name))];
     }
-    if (payment?.status === 'PAID') return paidChanges(payment, name, trip, receipt);
-    return payment ? billChanges(payment, name) : [];
+    return null;
 }
 
 /** @param {{ booking_id: string }} booking @param {string | undefined} reason @param {string} key */
@@ -281,41 +298,66 @@ function undeliverable({ trip_id, driver }) {
     };
 }
 
+/** Returns the details that can change without a new booking, as texts. @param {Booking} booking */
+const detailTexts = ({ passenger, note, reference, agreed_minor, currency }) => ({
+    note: note ?? '',
+    name: passenger?.name ?? '',
+    phone: passenger?.phone ?? '',
+    reference: reference ?? '',
+    price: typeof agreed_minor === 'number' ? typed(agreed_minor, currency) : '',
+});
+
 /**
- * Returns the question for the details that can change without a new booking.
+ * Returns the question for those details.
  * @param {Booking} booking
  * @returns {Question}
  */
-function editOf({ booking_id, passenger, note, reference, agreed_minor, currency }) {
-    const price = typeof agreed_minor === 'number' ? typed(agreed_minor, currency) : '';
+function editOf(booking) {
+    const { booking_id, currency } = booking;
+    const [path, shown] = [url('/v1/bookings/{id}', { id: booking_id }), detailTexts(booking)];
     const fields = [
-        { name: 'note', label: 'Note for the driver', value: note ?? '', max: 280 },
-        { name: 'name', label: 'Passenger', value: passenger?.name ?? '', max: 128 },
-        { name: 'phone', label: "Passenger's phone", value: passenger?.phone ?? '' },
-        { name: 'reference', label: 'Reference', value: reference ?? '', max: 40 },
-        { name: 'price', label: `Agreed price in ${currency}`, value: price },
+        { name: 'note', label: 'Note for the driver', value: shown.note, max: 280 },
+        { name: 'name', label: 'Passenger', value: shown.name, max: 128 },
+        { name: 'phone', label: "Passenger's phone", value: shown.phone },
+        { name: 'reference', label: 'Reference', value: shown.reference, max: 40 },
+        { name: 'price', label: `Agreed price in ${currency}`, value: shown.price },
     ];
+    /** The newest version that the user has been told of. */
+    let seen = booking;
+    /** @type {(typed: Record<string, string>, key: string) => Promise<string>} */
+    const run = async (typed, key) => {
+        const known = /** @type {Record<string, string>} */ (detailTexts(seen));
+        const { values } = merge(shown, typed, known);
+        if (values.phone && !values.name) throw new Refusal({ detail: "Enter the passenger's name." });
+        const isNew = (/** @type {string[]} */ ...names) =>
+            names.some((name) => values[name] !== known[name]);
+        const body = {
+            ...(isNew('name', 'phone') && {
+                passenger: values.name ? { name: values.name, phone: values.phone || null } : null,
+            }),
+            ...(isNew('note') && { note: values.note || null }),
+            ...(isNew('reference') && { reference: values.reference || null }),
+            ...(isNew('price') && { agreed_minor: amountOf(values.price, currency) }),
+        };
+        try {
+            await request('PATCH', path, { body, key, headers: ifMatch(seen) });
+            return seen === booking ? 'Saved.' : 'Saved, with the change that came first.';
+        } catch (error) {
+            if (!isConflict(error)) throw error;
+        }
+        seen = await get(path);
+        const theirs = /** @type {Record<string, string>} */ (detailTexts(seen));
+        const clashes = fields.filter(({ name }) => merge(known, values, theirs).clashes.includes(name));
+        if (!clashes.length) return run(typed, newKey());
+        const saved = clashes.map(({ name, label }) => `${label} was saved as “${theirs[name]}” meanwhile.`);
+        throw new Refusal({ detail: `${saved.join(' ')} Save again to replace that.` });
+    };
     return {
         title: 'Edit the booking',
         text: 'For another time, place or class, choose Edit ride at the desk.',
         button: 'Save',
         fields: fields.map((field) => ({ ...field, optional: true })),
-        run: async (values, key) => {
-            if (values.phone && !values.name) throw new Refusal({ detail: "Enter the passenger's name." });
-            // Only changes are sent, so that another desk's change of another field stays.
-            const isNew = (/** @type {string[]} */ ...names) =>
-                fields.some(({ name, value }) => names.includes(name) && values[name] !== value);
-            const body = {
-                ...(isNew('name', 'phone') && {
-                    passenger: values.name ? { name: values.name, phone: values.phone || null } : null,
-                }),
-                ...(isNew('note') && { note: values.note || null }),
-                ...(isNew('reference') && { reference: values.reference || null }),
-                ...(isNew('price') && { agreed_minor: amountOf(values.price, currency) }),
-            };
-            await request('PATCH', url('/v1/bookings/{id}', { id: booking_id }), { body, key });
-            return 'Saved.';
-        },
+        run,
     };
 }
 
@@ -411,11 +453,13 @@ async function offerTo({ booking_id, pickup, city_id, vehicle_type }) {
     const label = (/** @type {string} */ id) => {
         const {
             call_sign,
-            name = nameOf(id) || short(id),
+            name = nameOf(id) || 'A driver',
             vehicle_type: kind = vehicle_type,
         } = known.get(id) ?? {};
         const away = metres.has(id) ? distance(metres.get(id) ?? 0) : 'further away';
-        return [call_sign, name, away, kind !== vehicle_type && words(kind)].filter(Boolean).join(' · ');
+        return [call_sign, name, away, kind !== vehicle_type && `other class: ${labelOf(kind)}`]
+            .filter(Boolean)
+            .join(' · ');
     };
     const hint = 'Use the arrow keys, or type the call sign.';
     /** @type {[string, string][]} */

@@ -4,11 +4,12 @@
 /** @import { SearchResults } from '../dev/types' */
 /** @import { Place } from '../desk/draft.js' */
 
-import { get, Refusal, request } from '../api.js';
+import { get, request } from '../api.js';
 import { keptInside } from '../desk/border.js';
 import { carList } from '../desk/cars.js';
 import { readLater } from '../desk/diary.js';
 import { copyOf } from '../desk/draft.js';
+import { openDraft } from '../desk/drafts.js';
 import { BookingForm } from '../desk/form.js';
 import { isLate, Jobs } from '../desk/jobs.js';
 import { LateJobs } from '../desk/late.js';
@@ -21,6 +22,7 @@ import { icon } from '../icons.js';
 import { duration } from '../format.js';
 import { Live } from '../live.js';
 import { borderOf, DESK_CITY, learnLabels, loadNames, nameOf, readCountry, zoneOf } from '../names.js';
+import { hasRole } from '../role.js';
 import { url } from '../url.js';
 import { DAY_MS } from '../zones.js';
 
@@ -32,12 +34,10 @@ const ROWS_MAX = 500;
 const FOUND_MS = 10_000;
 const UNDER_WAY = ['SEARCHING', 'ASSIGNED', 'ARRIVED', 'IN_PROGRESS'];
 
-/** The input of the form while another page is open. @type {ReturnType<BookingForm['saved']> | undefined} */
-let saved;
-
 /** @param {Visit} visit */
 export async function open({ main, signal, query }) {
-    const [cities, mayBook] = await Promise.all([readCities(signal), isDispatcher(signal)]);
+    // Support sees the jobs, but takes no bookings.
+    const [cities, mayBook] = [await readCities(signal), hasRole('dispatcher')];
     const city =
         cities.find((id) => id === Number(query.get('city') ?? localStorage.getItem(DESK_CITY))) ??
         cities[0] ??
@@ -51,25 +51,8 @@ export async function open({ main, signal, query }) {
     learnLabels(vehicles);
     const desk = new Desk(main, { cities, city, mayBook }, signal);
     desk.form.serve(city, vehicles);
-    desk.form.begin(saved);
-    const takeCall = (/** @type {URLSearchParams} */ query) => {
-        // An unescaped plus sign arrives as a space.
-        const caller = query.get('caller')?.replace(/^ /, '+');
-        if (!caller) return false;
-        if (mayBook) desk.form.takeCall(caller);
-        // The same number may call again, which must change the address.
-        history.replaceState(history.state, '', '#/desk');
-        return true;
-    };
-    takeCall(query);
-    // A call must not open the desk anew, because the dispatcher may be typing.
-    const onleave = (/** @type {Event} */ event) => {
-        const [page, search] = location.hash.split('?');
-        if (page === '#/desk' && takeCall(new URLSearchParams(search))) event.preventDefault();
-    };
-    main.addEventListener('leave', onleave, { signal });
+    if (mayBook) desk.form.resume(signal);
     desk.choose(query.get('job'));
-    signal.addEventListener('abort', () => (saved = desk.form.saved()));
 }
 
 /**
@@ -83,13 +66,6 @@ async function readCities(signal) {
     await loadNames(cities, signal);
     return cities.sort((a, b) => a - b);
 }
-
-/** Returns false for support, who see the jobs but take no bookings. @param {AbortSignal} signal */
-const isDispatcher = (signal) =>
-    get(url('/v1/supply'), { signal, retry_timeout_ms: 0 }).then(
-        () => true,
-        (error) => !(error instanceof Refusal && error.problem.status === 403),
-    );
 
 class Desk {
     #jobs = new Jobs();
@@ -142,7 +118,7 @@ class Desk {
                 fill: ({ rider_id: rider, rider_name: caller }, { booking, trip }, edits) => {
                     const ahead = edits && trip?.stops?.filter(({ status }) => status === 'AHEAD');
                     const draft = copyOf(ahead ? { ...booking, stops: ahead } : booking, this.#now());
-                    this.form.begin({ draft, caller, rider, edited: edits ? { booking, trip } : null });
+                    openDraft({ draft, caller, rider, edited: edits ? { booking, trip } : null });
                 },
                 changed: () => {
                     this.#search.at = -Infinity;
@@ -334,9 +310,10 @@ class Desk {
         const isAtJob = (isInList || this.#panel.element.contains(target)) && !altKey && !ctrlKey && !metaKey;
         // On a Mac, Alt changes the letter of a key. AltGr comes as Ctrl and Alt, and types a character.
         const alt = altKey && !ctrlKey && (/^[a-z]$/.test(key) ? key.toUpperCase() : code.slice(3));
-        if (alt === 'N' && mayBook) this.form.begin();
+        if (alt === 'N' && mayBook) this.form.next();
         else if (alt === 'S' && mayBook) this.form.addStop();
-        else if (alt === 'J') this.#list.focus();
+        // The chosen job may be on a day that the list does not show.
+        else if (alt === 'J') (this.#chosen ? this.#list.element : this.#list).focus();
         else if (key === 'Enter' && (ctrlKey || metaKey) && mayBook) void this.form.send();
         else if (target === this.#filter && ['ArrowDown', 'Enter'].includes(key)) this.#list.focus();
         else if (key === 'Escape') this.#close();

@@ -67,11 +67,12 @@ await scenario({ sms: true, city, settings: { policy } }, async (stage) => {
     assert.deepEqual(await later(), []);
 
     await desk.run(LOSE_A_RESPONSE);
-    await sendWith(`mon-fri 7:30 from ${monday} until ${friday}`, 'It may be booked.');
+    await desk.fill('When', `mon-fri 7:30 from ${monday} until ${friday}`);
     await desk.see('20 rides: Mon', '.dates');
     await look('series');
-    await desk.click('Send again');
-    await desk.see('20 rides booked for Ada Lind.');
+    await desk.keys('Control+Enter');
+    await desk.see('6 of 20 rides are done.', '.unfinished');
+    await desk.see('Confirmed: the series for Ada Lind');
     assert.deepEqual(
         (await later()).map((at) => at.slice(-5)),
         Array(20).fill('07:30'),

@@ -71,8 +71,7 @@ await scenario({ nodes: 3, settings: { policy: { ...PATIENT, booking_ttl_ms: 4_0
     await desk.keys('Control+Enter');
     await desk.see('It may be booked.');
     await desk.run('window.fetch = window.realFetch');
-    await desk.keys('Control+Enter');
-    await desk.see('Booked for Caller 0144.');
+    await desk.see('Confirmed: the booking for Caller 0144');
     const { bookings } = await stage.api('GET', '/v1/bookings');
     assert.equal(bookings.filter(({ rider_name }) => rider_name === 'Caller 0144').length, 1);
     await desk.see('qqqq (', '.jobs');
