@@ -18,6 +18,7 @@ import {
     isBeforeStart,
     isOnDuty,
     offer,
+    readCharge,
     readShift,
     save,
     setOffer,
@@ -126,6 +127,7 @@ function tick(ticks) {
     // After the loss of a node, thousands of phones reconnect. Their cursors spare them all reads.
     ticksWithoutSocket = stream.isLive ? 0 : ticksWithoutSocket + 1;
     if (isDue('poll') && (ticksWithoutSocket > EVERY.poll || isSilent())) readShift();
+    if (isDue('poll')) readCharge();
     followRoute();
     if (shift.jobs.length && isDue('exchange')) backUp();
     render();

@@ -542,9 +542,11 @@ function ended(job) {
         const why =
             last?.reason === 'NO_SHOW'
                 ? t('{name} did not come.', { name })
-                : last?.by === 'RIDER'
-                  ? t('{name} has cancelled.', { name })
-                  : last?.by === 'SYSTEM' && t('It was cancelled, or given to another car.');
+                : last?.reason === 'DRIVER_DELAYED'
+                  ? t('Another car was sent, because yours was late or not seen.')
+                  : last?.by === 'RIDER'
+                    ? t('{name} has cancelled.', { name })
+                    : last?.by === 'SYSTEM' && t('It was cancelled, or given to another car.');
         return [lead(t('Ride cancelled'), why), share, done];
     }
     const paid = dotted(

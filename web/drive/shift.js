@@ -256,6 +256,15 @@ export function takeMessage({ type, afresh, driver, trip, stops }) {
     void save();
 }
 
+/** Reads the ended trip on the screen while its card is being charged, which the socket does not report. */
+export const readCharge = background(async () => {
+    const { trip_id: id, payment_status } = currentJob()?.trip ?? {};
+    if (!id || payment_status !== 'PROCESSING') return;
+    const trip = await call('GET', url('/v1/trips/{id}', { id }));
+    if (jobOf(id)) take(trip);
+    await save();
+});
+
 /** Reads what the socket does not bring, or everything if there is none. */
 const readMissing = () => (stream.isLive ? readDetails() : readShift());
 

@@ -7,6 +7,7 @@ import { mayObject, objectionFields, unpaidText } from '../phone/bill.js';
 import {
     actions,
     button,
+    city,
     dotted,
     lead,
     note,
@@ -76,6 +77,7 @@ async function begin() {
 function details(bill) {
     const { total_minor, billed_minor, quoted_minor, extras_minor, tip_minor, distance_m, duration_sec } =
         bill;
+    city.time_zone = bill.time_zone;
     const amount = (/** @type {number} */ minor) => ({ amount: money(minor, bill.currency) });
     const parts = dotted(
         bill.is_fee ? t('Cancellation fee') : !!quoted_minor && t('{amount} expected', amount(quoted_minor)),
@@ -160,7 +162,7 @@ async function run(step) {
         if (code === 'CARD_MISSING') return run(enterCard);
         if (status === 404) return show(sheet, lead(t('This link has ended')));
         const why = code
-            ? t('That did not work. Try again, or call the office ({code}).', { code })
+            ? t('That did not work. Try again, or call the office.')
             : t('There is no connection. Try again.');
         draw(
             warning(why),

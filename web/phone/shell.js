@@ -148,7 +148,7 @@ const REFUSALS = {
 };
 
 /**
- * The node words its refusals in English only. In other languages, these stand in for them.
+ * The node words its refusals in English, and for programmers. These stand in for them.
  * @type {Record<string, string>}
  */
 const TRANSLATED_REFUSALS = {
@@ -178,11 +178,10 @@ export function reasonOf(error) {
     const { code, status } = error.problem;
     if (!code && !status && error.problem.retryable) return t('There is no connection. Try again.');
     const known = REFUSALS[code ?? ''];
-    if (known || !locale || !(code || status)) return known ?? sentence(error.message).replace(/\.?$/, '.');
-    return (
-        TRANSLATED_REFUSALS[code ?? ''] ??
-        t('That did not work. Try again, or call the office ({code}).', { code: code ?? status })
-    );
+    // Some refusals name a field or a request of the API.
+    const isReadable = (!locale && !/[_`/]/.test(error.message)) || !(code || status);
+    if (known || isReadable) return known ?? sentence(error.message).replace(/\.?$/, '.');
+    return TRANSLATED_REFUSALS[code ?? ''] ?? t('That did not work. Try again, or call the office.');
 }
 
 /** @param {unknown} error */

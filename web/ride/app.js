@@ -106,7 +106,8 @@ function homeScreen() {
 }
 
 function screen() {
-    if (draft) return draft.step === 'places' ? placesScreen(draft) : pricesScreen(draft);
+    if (draft && (!journey || draft.change || draft.replaces))
+        return draft.step === 'places' ? placesScreen(draft) : pricesScreen(draft);
     return journey ? journeyScreen(journey, caller) : homeScreen();
 }
 
@@ -174,16 +175,21 @@ async function refused({ name, path, body }, refusal) {
     readJourney();
 }
 
+const isUnderWay = () => ['PENDING', 'ASSIGNED'].includes(journey?.booking.status ?? '');
+
 /** Shows a ride that began elsewhere: at the desk, on another phone, or at its scheduled time. */
 function followActive() {
     const active = rider.bookings.find(({ booking_id }) => booking_id === rider.record?.active_booking_id);
-    if (active && isOpen(active) && !journey && !draft && !hasManyRides()) void follow(active);
+    if (!active || !isOpen(active) || hasManyRides() || isUnderWay()) return;
+    // A car that comes takes the screen from an old ride, and from a draft, which returns afterwards.
+    const isNew = active.status === 'ASSIGNED' && active.booking_id !== journey?.booking.booking_id;
+    if (isNew || (!journey && !draft)) void follow(active);
 }
 
 function refreshHome() {
-    if (document.hidden || journey || draft) return;
+    if (document.hidden || isUnderWay()) return;
     readRider();
-    readCars();
+    if (!journey && !draft) readCars();
 }
 
 /** A cluster without tokens, such as the demo, registers its visitors. */
@@ -194,8 +200,10 @@ await startDraft();
 await startJourney();
 await startCommands({ applied, refused });
 await startRider();
-if (config.visitor?.ride && !(journey && isOpen(journey.booking)))
+if (config.visitor?.ride && !(journey && isOpen(journey.booking))) {
+    await follow(null);
     await setDraft({ step: 'prices', places: config.visitor.ride, method: 'CASH' });
+}
 riderChanges.addEventListener('change', followActive);
 network.addEventListener('move', readRider);
 document.addEventListener('visibilitychange', refreshHome);

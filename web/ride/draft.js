@@ -19,6 +19,7 @@ import { rider } from './rider.js';
  * @property {(Place | null)[]} places the pickup, up to three stops, and the destination
  * @property {{ trip_id: string, stops_version: number, currency: string }} [change] the trip under
  *   way that gets these places
+ * @property {string} [replaces] the booking for later that this one takes the place of
  * @property {string} [pickup_at] in the local time of the city, with an offset if the clocks repeat it
  * @property {boolean} [share]
  * @property {number} [seats]
@@ -196,5 +197,8 @@ export function book(draft, ride) {
         note: draft.note || undefined,
     };
     bookedRide = ride;
-    return send('book', 'POST', url('/v1/bookings'), body, BOOK_MS);
+    const path = draft.replaces
+        ? url('/v1/bookings/{id}/replace', { id: draft.replaces })
+        : url('/v1/bookings');
+    return send('book', 'POST', path, body, BOOK_MS);
 }

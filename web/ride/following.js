@@ -33,6 +33,7 @@ import { ask, closePanel, complain, openWhenRead, say } from '../phone/shell.js'
 import { distanceM } from '../route.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
+import { local, offsetIfRepeated } from '../zones.js';
 import { setDraft } from './draft.js';
 import { openReceipt } from './history.js';
 import { follow, isLost, isOpen, update } from './journey.js';
@@ -152,7 +153,14 @@ function tools(journey) {
                 icon('phone'),
                 t('Call'),
             ),
-        booking.status !== 'SCHEDULED' && button([icon('share'), t('Share')], () => share(booking)),
+        booking.status !== 'SCHEDULED'
+            ? button([icon('share'), t('Share')], () => share(booking))
+            : // The office may have agreed a price, or booked for another person.
+              !booking.by_staff &&
+                  !booking.passenger &&
+                  button([icon('clock'), t('Change')], () =>
+                      setDraft({ ...draftOf(booking), replaces: booking.booking_id }),
+                  ),
         trip &&
             hasBegun(trip) &&
             button([icon('cash'), t('Tip')], () => askTip(trip), '', { disabled: isPending('tip') }),
@@ -346,17 +354,20 @@ const amountDue = (trip, minor) => total(money(minor, trip.currency), paymentTex
 /** @param {Journey} journey @param {Trip} trip @returns {Child[]} */
 function completed({ stars: given = 0, was_unpaid, payment }, trip) {
     const { trip_id, delivery, fare } = trip;
-    const title = delivery
-        ? delivery.returned
-            ? t('Your parcel is back')
-            : t('Your parcel is delivered')
-        : t('You have arrived');
+    const isBrokenOff = trip.trip_summary?.broken_off;
+    const title = isBrokenOff
+        ? t('The ride was broken off')
+        : delivery
+          ? delivery.returned
+              ? t('Your parcel is back')
+              : t('Your parcel is delivered')
+          : t('You have arrived');
     const rate = (/** @type {number} */ count) => {
         void update({ stars: count });
         return send('rating', 'POST', url('/v1/trips/{id}/rating', { id: trip_id }), { stars: count });
     };
     return [
-        lead(title, nameOf(delivery?.returned ? trip.pickup : trip.destination)),
+        lead(title, !isBrokenOff && nameOf(delivery?.returned ? trip.pickup : trip.destination)),
         amountDue(
             was_unpaid ? { ...trip, payment_method: payment?.card ? 'CARD' : payment?.payment_method } : trip,
             (payment ?? fare)?.total_minor ?? 0,
@@ -371,24 +382,33 @@ function completed({ stars: given = 0, was_unpaid, payment }, trip) {
     ];
 }
 
+/** Returns the draft for the same ride, with its time if that is still ahead. @param {Booking} booking */
+function draftOf(booking) {
+    const { pickup, stops = [], destination, share, seats, capabilities, vehicle_type, delivery } = booking;
+    const goods = delivery && {
+        recipient: delivery.recipient,
+        boxes: delivery.boxes,
+        note: delivery.note || null,
+        proof: delivery.proof,
+    };
+    const [at, zone] = [booking.pickup_at_ms ?? 0, booking.time_zone ?? undefined];
+    return /** @type {import('./draft.js').Draft} */ ({
+        step: destination.unknown ? 'places' : 'prices',
+        places: [pickup, ...stops, destination.unknown ? null : destination],
+        vehicle_type,
+        note: booking.note,
+        method: booking.payment_method,
+        pickup_at: at > Date.now() ? local(at, zone) + offsetIfRepeated(at, zone) : '',
+        ...(goods
+            ? { delivery: goods }
+            : { seats, share, capabilities: capabilities.filter((it) => it !== 'shared') }),
+    });
+}
+
 /** A booking that has ended without a ride. @param {Journey} journey @returns {Child[]} */
 function failed(journey) {
     const { booking, trip } = journey;
-    const { pickup, stops = [], destination, share, seats, capabilities, vehicle_type, delivery } = booking;
-    const again = async () => {
-        await follow(null);
-        const goods = delivery && {
-            recipient: delivery.recipient,
-            boxes: delivery.boxes,
-            note: delivery.note || null,
-            proof: delivery.proof,
-        };
-        const load = goods
-            ? { delivery: goods }
-            : { seats, share, capabilities: capabilities.filter((name) => name !== 'shared') };
-        const places = [pickup, ...stops, destination.unknown ? null : destination];
-        await setDraft({ step: destination.unknown ? 'places' : 'prices', places, vehicle_type, ...load });
-    };
+    const again = () => follow(null).then(() => setDraft(draftOf(booking)));
     const isNoShow = [booking.cancellation_reason, trip?.transitions.at(-1)?.reason].includes('NO_SHOW');
     const head = isLost(journey)
         ? lead(t('We have lost this booking'), t('Our system had a failure. Please book again.'))

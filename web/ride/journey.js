@@ -273,7 +273,8 @@ async function read(own) {
     if (booking.replaced_by) {
         const next = await call('GET', url('/v1/bookings/{id}', { id: booking.replaced_by }));
         if (own !== journey) return;
-        if (booking.cancellation_reason === 'EDITED') say(t('The office has changed your ride.'));
+        if (booking.cancellation_reason === 'EDITED' && next.by_staff)
+            say(t('The office has changed your ride.'));
         else if (booking.trip_id && booking.cancelled_by !== 'RIDER')
             say(t('Your driver cannot come. We are finding you another one.'));
         return void follow(next);

@@ -27,6 +27,8 @@ const PRICE_DRIFT = 1.05;
 let fields = [];
 /** The field whose place the rider is choosing on the map. @type {Field | null} */
 let pinned = null;
+/** The draft whose prices the rider has left to edit its places. Back returns to it. @type {Draft | null} */
+let priced = null;
 
 /** Returns the destinations of the last bookings, each once. */
 export function recentPlaces() {
@@ -84,6 +86,7 @@ export function editPlaces(begun) {
         fieldFor(n === 0 ? t('Pickup') : n === last ? t('Destination') : t('Stop'), place),
     );
     pinned = null;
+    priced = begun === draft ? draft : null;
     void setDraft({ ...begun, step: 'places' });
     const place = exactPlace();
     if (!begun.places[0] && place) void fields[0]?.locate(place);
@@ -143,7 +146,7 @@ export function placesScreen(draft) {
         : draft.delivery
           ? t('Send a parcel')
           : t('Your route');
-    const back = () => setDraft(null);
+    const back = () => setDraft(priced);
     return {
         name: 'places',
         back,

@@ -224,6 +224,7 @@ function bookButton(draft, ride) {
             button(t('Add a card'), addCard, 'main', { disabled: isPending('card') }),
         );
     const car = labelOf(ride);
+    if (draft.replaces) return button(t('Save the change'), () => book(draft, ride), 'main');
     const label = draft.pickup_at
         ? t('Schedule {car}', { car })
         : draft.delivery
