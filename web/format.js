@@ -23,6 +23,12 @@ export let country = null;
 /** @param {Country | null | undefined} next */
 export const setCountry = (next) => void (country = next ?? null);
 
+/** The time zone of the console's city. Until it is known, times are the browser's. @type {string | undefined} */
+let cityZone;
+
+/** @param {string | undefined} zone */
+export const setZone = (zone) => void (cityZone = zone);
+
 /** Returns true if a country writes the month before the day. @param {Country | null} [place] */
 export const isMonthFirst = (place = country) => !!place?.date_pattern.startsWith('m');
 
@@ -94,9 +100,9 @@ export function moment(ms, options, place = country) {
 /**
  * Returns the time of day, with the date if it is not today, and with the year if it is another.
  * @param {number} ms since 1970
- * @param {string} [timeZone] that of the browser by default
+ * @param {string} [timeZone]
  */
-export function time(ms, timeZone) {
+export function time(ms, timeZone = cityZone) {
     const [at, now] = [new Date(ms), new Date()];
     const clock = moment(ms, { timeStyle: 'medium', hourCycle: 'h23', timeZone });
     const day = (/** @type {Date} */ date) => date.toLocaleDateString('sv', { timeZone });
@@ -112,7 +118,7 @@ export function time(ms, timeZone) {
  * @param {string} [timeZone]
  * @param {Country | null} [place]
  */
-export const dateAndTime = (ms, timeZone, place) =>
+export const dateAndTime = (ms, timeZone = cityZone, place = country) =>
     moment(ms, { dateStyle: 'medium', timeStyle: 'short', hourCycle: 'h23', timeZone }, place);
 
 /** @param {number} ms since 1970 @param {number} [now] */
@@ -174,9 +180,6 @@ export function money(minor, currency) {
         return `${whole.format(minor)} ${currency ?? ''}`;
     }
 }
-
-/** Returns the end of an id, which tells two of them apart. @param {string} id */
-export const short = (id) => (id.length > 18 ? `${id.slice(0, 4)}…${id.slice(-6)}` : id);
 
 /**
  * Returns a constant of the API as words: `WHEELCHAIR_RAMP` as `wheelchair ramp`.

@@ -3,7 +3,7 @@
 /** @import { Vehicles } from './dev/types' */
 
 import { get } from './api.js';
-import { sentence, setCountry, words } from './format.js';
+import { sentence, setCountry, setZone, words } from './format.js';
 import { personUrl, url } from './url.js';
 
 /** Names that the tab keeps. */
@@ -70,11 +70,13 @@ export const zoneOf = (city) => zones.get(String(city));
 /** The key under which the browser keeps the city that was last open at the desk. */
 export const DESK_CITY = 'hansom.city';
 
-/** Lets the console use the units, clock and dates of the desk's city. A failure leaves them as they are. */
+/** Lets the console use the units, clock, dates and time zone of the desk's city. A failure leaves them as they are. */
 export async function readCountry() {
     const path = url('/v1/city', { city_id: Number(localStorage.getItem(DESK_CITY)) || null });
     const city = await get(path, { retry_timeout_ms: 0, response_timeout_ms: 2_000 }).catch(() => null);
-    if (city) setCountry(city.country);
+    if (!city) return;
+    setCountry(city.country);
+    setZone(city.time_zone && isZone(city.time_zone) ? city.time_zone : undefined);
 }
 
 /** Returns the currency of the standard tariff, which applies without cities. @returns {Promise<string>} */

@@ -10,9 +10,10 @@
  *     question: () => Question | Promise<Question | null> }} Change
  */
 
-import { claims, get, Refusal, request } from '../api.js';
+import { get, Refusal, request } from '../api.js';
 import { distance, minorOf, money, typed } from '../format.js';
 import { reviewText } from '../reasons.js';
+import { hasRole } from '../role.js';
 import { REASON } from '../ui.js';
 import { url } from '../url.js';
 
@@ -31,7 +32,7 @@ const extrasField = (hint) => ({ name: 'extras', label: 'Of that, tolls and extr
  * @returns {Change[]}
  */
 export function paidChanges(payment, name, trip, receipt) {
-    if (claims().role === 'dispatcher') return [];
+    if (!hasRole('support')) return [];
     const possible = [];
     if (payment.processing_refund) possible.push(button('Give up the refund', 'G', () => abandonOf(payment)));
     else if (payment.refunded_minor < payment.total_minor)
@@ -67,7 +68,7 @@ export function billChanges(payment, name) {
         FAILED: [settle, cash, giveUp, ...object],
         PROCESSING: [cash, giveUp],
     };
-    if (claims().role === 'dispatcher') return object;
+    if (!hasRole('support', 'accountant')) return object;
     const possible = byStatus[payment.status] ?? [];
     // Only its payer can accept a raise.
     return payment.raise && possible.length ? [cash, giveUp] : possible;
@@ -190,7 +191,7 @@ export function refundOf(
     const withoutCard = ways[payment_method || (trip?.payment_method ?? '')] ?? 'You hand back';
     const debitField = { name: 'debit', label: 'Charge to the driver', optional: true };
     // Support may refund, but not change a balance.
-    const mayDebit = trip && claims().role !== 'support';
+    const mayDebit = trip && hasRole('accountant');
     /** What the refund has led to, while the debit is still to be made. It must not be made twice. */
     let said = '';
     /** @type {(values: Record<string, string>, key: string) => Promise<string>} */

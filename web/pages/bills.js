@@ -3,11 +3,13 @@
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { Payment } from '../dev/types' */
 
-import { claims } from '../api.js';
+import { get } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago, money } from '../format.js';
-import { loadNames, nameOf } from '../names.js';
+import { loadNames, nameOf, remember } from '../names.js';
 import { paymentText, reviewText } from '../reasons.js';
+import { mayOpen } from '../role.js';
+import { readEach } from '../settings/store.js';
 import { asCurl, empty, head, link, table } from '../ui.js';
 import { url } from '../url.js';
 import { billChanges } from './bill-actions.js';
@@ -27,11 +29,15 @@ const rank = ({ status, objected, charge_at_ms, raise }) =>
 export async function open({ main, signal }) {
     const again = () => void draw();
     // Accountants may open neither a booking nor a rider.
-    const opens = claims().role !== 'accountant';
+    const opens = mayOpen('desk');
     const rideOf = (/** @type {Payment} */ { booking_id, trip_id, rider_id }) =>
-        opens
-            ? link(booking_id, nameOf(rider_id))
-            : h('a', { href: `#/reports/receipt/${trip_id}` }, 'Receipt');
+        link(opens ? booking_id : trip_id, nameOf(rider_id));
+    const readName = async (/** @type {Payment} */ { rider_id, trip_id: id }) => {
+        if (nameOf(rider_id)) return;
+        const options = { signal, retry_timeout_ms: 0 };
+        const receipt = await get(url('/v1/trips/{id}/receipt', { id }), options).catch(() => null);
+        if (receipt?.rider) remember(rider_id, receipt.rider);
+    };
     const decisions = (/** @type {Payment} */ row) =>
         buttonsFor(billChanges(row, nameOf(row.rider_id) || 'the rider'), again);
     /** @type {Column<Payment>[]} */
@@ -56,6 +62,7 @@ export async function open({ main, signal }) {
                 bills.map((bill) => bill.rider_id),
                 signal,
             );
+        else await readEach(bills, readName);
         if (signal.aborted) return;
         show(
             main,

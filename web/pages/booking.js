@@ -10,7 +10,7 @@
 
 import { events, get, Refusal, sleep } from '../api.js';
 import { h, show } from '../dom.js';
-import { ago, distance, duration, money, short, some, time, words } from '../format.js';
+import { ago, distance, duration, money, some, time, words } from '../format.js';
 import { pointOf } from '../geo.js';
 import { labelOf, loadNames, nameOf, remember, zoneOf } from '../names.js';
 import {
@@ -30,10 +30,11 @@ import { isSeen, seen, whileSeen } from '../sight.js';
 import { amountRow, billedMinor, fareRows, includedTaxRow, laterRows } from '../receipt.js';
 import { smallMap } from '../small-map.js';
 import { chart, foundAt, rideBars, searchBars } from '../timeline.js';
-import { asCurl, call, card, copy, facts, head, link, nodeLink, outdated, state, table } from '../ui.js';
+import { asCurl, call, card, facts, head, link, nodeLink, outdated, state, table } from '../ui.js';
 import { url } from '../url.js';
 import { measuredText, quotedText } from './bill-actions.js';
 import { actions } from './booking-actions.js';
+import { notesCard } from './notes.js';
 
 /** Changes that come together lead to one update. */
 const TOGETHER_MS = 120;
@@ -54,6 +55,8 @@ export async function open({ main, signal, id }) {
         ? (await get(url('/v1/trips/{id}', { id }), { signal })).booking_id
         : id;
     let known = /** @type {Known | null} */ (null);
+    /** @type {HTMLElement | undefined} */
+    let notes;
     /** Why the last request had no response. @type {unknown} */
     let failed = null;
     const fail = (/** @type {unknown} */ error) => {
@@ -64,7 +67,8 @@ export async function open({ main, signal, id }) {
         if (!known || signal.aborted) return;
         const { booking, trip, trail, car } = known;
         const [top, ...rest] = page(known, map.place, () => void load().catch(fail));
-        show(main, top, outdated(failed), ...rest);
+        notes ??= notesCard(url('/v1/riders/{id}', { id: booking.rider_id }), signal, { ride: booking_id });
+        show(main, top, outdated(failed), ...rest, notes);
         map.update({
             pickup: pointOf(booking.pickup),
             destination: booking.destination.unknown ? undefined : pointOf(booking.destination),
@@ -220,7 +224,6 @@ function page(known, map, again) {
                 cancelled_by ? h('span', `by ${actorText(cancelled_by)}`) : null,
                 cancellation_reason ? h('span', reasonText(cancellation_reason)) : null,
                 h('span', `booked ${time(created_at_ms, zone)}`),
-                copy(short(booking_id), () => booking_id),
             ),
             actions: [
                 ...actions(known, again),
@@ -241,7 +244,7 @@ function page(known, map, again) {
                   { class: 'note' },
                   'It replaces ',
                   link(replaces, 'an earlier booking'),
-                  ', whose driver cancelled or whose search was begun again.',
+                  ', which was changed, or has lost its driver.',
               )
             : null,
         h('div', { class: 'figures' }, ...figures(known, found, rides)),
@@ -324,7 +327,7 @@ const lastSeen = ({ current_location: last }) =>
     last ? ago(last.at_ms) : h('strong', { class: 'bad' }, 'none in the last minute');
 
 /** @param {Trip} trip @param {string | undefined} zone */
-function steps({ trip_id, transitions }, zone) {
+function steps({ transitions }, zone) {
     return card(
         'Steps',
         table(
@@ -337,7 +340,6 @@ function steps({ trip_id, transitions }, zone) {
             ],
             transitions,
         ),
-        h('p', { class: 'faint' }, 'Trip ', link(trip_id)),
     );
 }
 

@@ -36,6 +36,8 @@ export function open({ main, signal, query }) {
     /** What the cluster has agreed about each node. @type {Map<string, string>} */
     let statuses = new Map();
     let level = 0;
+    /** The last known address of each node. A dead one is no member any more. @type {Map<string, string>} */
+    const addresses = new Map();
     /** Counts of requests, oldest first. @type {LiveNodes[]} */
     let past = [];
     const chosen = query.get('node');
@@ -68,6 +70,8 @@ export function open({ main, signal, query }) {
         });
         statuses = new Map(nodes.map(({ node, standing }) => [node, standing]));
         level = common;
+        const { members } = await get(url('/v1/cluster'), { signal, retry_timeout_ms: 0 });
+        for (const { node, http } of members) if (http) addresses.set(node, http);
         draw();
     };
     const draw = () => {
@@ -88,7 +92,9 @@ export function open({ main, signal, query }) {
             main,
             head({
                 title: 'Cluster',
-                below: `${up} of ${some(counted.length, 'node')} live${removed ? `, ${removed} removed` : ''}, ${some(event.partitions.length - 1, 'partition')} and one for the cluster itself`,
+                below: old
+                    ? 'The node of this page does not respond, so the state of the others is not known.'
+                    : `${up} of ${some(counted.length, 'node')} live${removed ? `, ${removed} removed` : ''}, ${some(event.partitions.length - 1, 'partition')} and one for the cluster itself`,
                 actions: [asCurl(url('/v1/cluster'), url('/v1/cluster/partitions'))],
             }),
             old
@@ -96,6 +102,10 @@ export function open({ main, signal, query }) {
                       'p',
                       { class: 'note' },
                       `No data for ${duration(Math.floor((performance.now() - live.heard) / 1_000))}. ${live.why}`,
+                      ...[...addresses].flatMap(([node, http]) => [
+                          ' ',
+                          consoleLink(http, `Open it at ${node}.`),
+                      ]),
                   )
                 : null,
             warnings(event),
@@ -106,7 +116,7 @@ export function open({ main, signal, query }) {
                 h(
                     'section',
                     { class: 'card' },
-                    nodes(event, statuses, rate, chosen, () => void agreed().catch(() => {})),
+                    nodes(event, { statuses, addresses }, rate, chosen, () => void agreed().catch(() => {})),
                     explained(level),
                 ),
             ),
@@ -185,12 +195,18 @@ function ring(nodes) {
     );
 }
 
+/** Returns a link to this page at another node. @param {string} http its address @param {string} label */
+const consoleLink = (http, label) =>
+    h('a', { href: `${location.protocol}//${http}/console/#/cluster` }, label);
+
 /**
- * @param {LiveNodes} event @param {Map<string, string>} statuses @param {(node: LiveNode) => number | null}
- *     rate
- * @param {string | null} chosen @param {() => void} again
+ * @param {LiveNodes} event
+ * @param {{ statuses: Map<string, string>, addresses: Map<string, string> }} known by node
+ * @param {(node: LiveNode) => number | null} rate
+ * @param {string | null} chosen
+ * @param {() => void} again
  */
-function nodes({ nodes: list, partitions }, statuses, rate, chosen, again) {
+function nodes({ nodes: list, partitions }, { statuses, addresses }, rate, chosen, again) {
     const unknown = h('span', { class: 'faint' }, '–');
     const value = (
         /** @type {number | null} */ number,
@@ -217,6 +233,7 @@ function nodes({ nodes: list, partitions }, statuses, rate, chosen, again) {
                     h('span', { class: `node ${nodeColour(node)}${node === chosen ? ' chosen' : ''}` }, node),
             },
             { name: 'State', cell: state },
+            { name: 'Address', cell: ({ node }) => addresses.get(node) ?? unknown.cloneNode(true) },
             { name: 'Zone', cell: ({ zone }) => zone || unknown.cloneNode(true) },
             { name: 'Cells', kind: 'number', cell: ({ share_of_ring }) => percent(share_of_ring) },
             {

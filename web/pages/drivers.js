@@ -8,6 +8,7 @@ import { get, sleep } from '../api.js';
 import { h, show } from '../dom.js';
 import { duration, some } from '../format.js';
 import { labelOf, loadNames, nameOf } from '../names.js';
+import { PAGE_ROWS, pageFooter } from '../paged.js';
 import { seen } from '../sight.js';
 import { asCurl, empty, head, link, outdated, state, stateText, table, toSettings } from '../ui.js';
 import { url } from '../url.js';
@@ -21,8 +22,6 @@ const STATES = new Map([
 ]);
 /** How often the list is read again, in milliseconds. */
 const AGAIN_MS = 5_000;
-/** The most drivers in the list. The search field finds the others. */
-const ROWS_MAX = 1_000;
 /** The list names a verification that ends within so many days. */
 const WARNING_DAYS = 30;
 
@@ -61,9 +60,16 @@ export async function open({ main, signal, query }) {
         note,
         content,
     );
+    let count = PAGE_ROWS;
     for (;;) {
         try {
-            show(content, ...list(await read(path, signal), wanted));
+            const found = await read(path, signal);
+            const draw = () => show(content, ...list(found, wanted, count, more));
+            const more = () => {
+                count += PAGE_ROWS;
+                draw();
+            };
+            draw();
             show(note, outdated(null));
         } catch (error) {
             if (!content.hasChildNodes()) throw error;
@@ -88,7 +94,7 @@ async function read(path, signal) {
         rows.push(...page.drivers);
         cursor = page.next_cursor ?? '';
         partial ||= page.partial;
-    } while (cursor && rows.length < ROWS_MAX);
+    } while (cursor);
     await loadNames(
         rows.map(({ city_id }) => city_id),
         signal,
@@ -100,11 +106,16 @@ async function read(path, signal) {
             (a.since_ms ?? 0) - (b.since_ms ?? 0) ||
             a.name.localeCompare(b.name),
     );
-    return { rows, partial, more: cursor !== '' };
+    return { rows, partial };
 }
 
-/** @param {Awaited<ReturnType<typeof read>>} found @param {string} wanted a state, or `all` */
-function list({ rows, partial, more }, wanted) {
+/**
+ * @param {Awaited<ReturnType<typeof read>>} found
+ * @param {string} wanted a state, or `all`
+ * @param {number} count of the rows to show
+ * @param {() => void} more
+ */
+function list({ rows, partial }, wanted, count, more) {
     const now = Date.now();
     const since = STATES.get(wanted);
     const cities = new Set(rows.map(({ city_id }) => city_id));
@@ -128,13 +139,12 @@ function list({ rows, partial, more }, wanted) {
         cities.size > 1 && { name: 'City', cell: ({ city_id }) => nameOf(city_id) || city_id },
     ];
     const shown = columns.filter((column) => column !== false);
-    const count = some(rows.length, 'driver') + (more ? ' and more. The search field finds them all.' : '');
     return [
         partial &&
             h('p', { class: 'note' }, 'A part of the cluster did not respond. Drivers may be missing.'),
         rows.length
-            ? table('Drivers', shown, rows, { key: ({ driver_id }) => driver_id })
+            ? table('Drivers', shown, rows.slice(0, count), { key: ({ driver_id }) => driver_id })
             : empty(wanted === 'all' ? 'There is no driver yet.' : `No driver is “${stateText(wanted)}”.`),
-        rows.length > 0 && h('footer', { class: 'faint' }, count),
+        rows.length > 0 && pageFooter(count, rows.length, more),
     ];
 }

@@ -8,9 +8,10 @@
 
 import { get, Refusal, request, sleep } from '../api.js';
 import { h, show } from '../dom.js';
-import { ago, short, time } from '../format.js';
+import { ago, time } from '../format.js';
 import { pointOf } from '../geo.js';
 import { RESPONSE_TIMEOUT_MS, callerOf, delivered, placeOf } from '../incidents.js';
+import { explained } from '../refusals.js';
 import { smallMap } from '../small-map.js';
 import {
     asCurl,
@@ -106,7 +107,7 @@ async function readTrails(path, signal) {
  * @returns {Child[]}
  */
 function page(known, path, map, again) {
-    const { incident_id, position, address, car, agent, tasks, silent, safe } = known;
+    const { position, address, car, agent, tasks, silent, safe } = known;
     /** Makes a change at once, because time counts. */
     const act = (/** @type {Url} */ step, /** @type {string} */ done) => async () => {
         try {
@@ -114,7 +115,7 @@ function page(known, path, map, again) {
             say(done);
             again();
         } catch (error) {
-            say(error instanceof Refusal ? error.message : 'The page could not do it.');
+            say(error instanceof Refusal ? explained(error.message) : 'The page could not do it.');
         }
     };
     const takeOver = h(
@@ -134,7 +135,6 @@ function page(known, path, map, again) {
                 'span',
                 { class: 'line' },
                 h('span', state(known.state), agent && known.state !== 'OPEN' ? ` by ${agent}` : null),
-                copy(short(incident_id), () => incident_id),
             ),
             actions: [
                 known.state === 'OPEN' ? takeOver : null,

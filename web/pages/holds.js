@@ -5,7 +5,7 @@
 
 import { get, request } from '../api.js';
 import { h, show } from '../dom.js';
-import { ago, money, short, some } from '../format.js';
+import { ago, money, some } from '../format.js';
 import { asCurl, change, empty, head, link, REASON, say, table } from '../ui.js';
 import { url } from '../url.js';
 import { readPages } from './report-parts.js';
@@ -93,7 +93,7 @@ export async function open({ main, signal }) {
     /** @type {Column<Hold>[]} */
     const columns = [
         { name: 'Driver', kind: 'main', cell: (row) => link(row.driver_id, row.driver_name) },
-        { name: 'Trip', cell: (row) => link(row.trip_id, short(row.trip_id)) },
+        { name: 'Trip', cell: (row) => link(row.trip_id) },
         { name: 'Ended', kind: 'number', cell: (row) => ago(row.since_ms) },
         { name: 'Held', kind: 'number', cell: (row) => money(row.amount_minor, row.currency) },
         { name: 'Why', kind: 'wide', cell: why },

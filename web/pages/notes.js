@@ -28,9 +28,10 @@ async function readNotes(person, signal, cursor) {
  * Returns the card with a person's notes, and the button that adds one.
  * @param {Url<'/v1/riders/{id}' | '/v1/drivers/{id}'>} person
  * @param {AbortSignal} signal
- * @param {() => string | undefined} [zone] a driver's time zone. A rider's bookings each have their own
+ * @param {{ zone?: () => string | undefined, ride?: string }} [options] `zone` is a driver's time zone, and
+ *     `ride` the booking that new notes are about
  */
-export function notesCard(person, signal, zone) {
+export function notesCard(person, signal, { zone, ride: about } = {}) {
     const list = h('div');
     const again = filled(list, signal, async () => {
         const notes = await readNotes(person, signal);
@@ -62,15 +63,17 @@ export function notesCard(person, signal, zone) {
                     : [time(it.created_at_ms, it.time_zone ?? undefined), it.pickup.address];
             return [it.booking_id, where ? `${when}, from ${where}` : when];
         });
+        /** @type {[string, string][]} */
+        const options = [['', 'None'], ...rides];
         const done = await change({
             title: 'Add a note?',
             text: 'Dispatchers, support and operators can read it. Nobody can change it.',
             button: 'Save the note',
             fields: [
                 { name: 'text', label: 'What has happened', max: 280 },
-                { name: 'ride', label: 'Ride', optional: true, options: [['', 'None'], ...rides] },
+                ...(about ? [] : [{ name: 'ride', label: 'Ride', optional: true, options }]),
             ],
-            run: async ({ text = '', ride }, key) =>
+            run: async ({ text = '', ride = about }, key) =>
                 void (await request('POST', person.join('/notes'), {
                     body: { text, booking_id: ride || null },
                     key,
@@ -78,5 +81,8 @@ export function notesCard(person, signal, zone) {
         });
         if (done) await again();
     };
-    return card('Notes', list, h('button', { type: 'button', onclick: add }, 'Add a note'));
+    const notes = card('Notes', list, h('button', { type: 'button', onclick: add }, 'Add a note'));
+    // It keeps its place, and its focus, when the page around it is drawn again.
+    notes.dataset.key = 'notes';
+    return notes;
 }

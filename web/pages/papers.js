@@ -13,7 +13,7 @@
 import { get } from '../api.js';
 import { csv } from '../csv.js';
 import { h } from '../dom.js';
-import { dateAndTime, money, short, some } from '../format.js';
+import { dateAndTime, money, some } from '../format.js';
 import { amountRow, letterhead, receiptView } from '../receipt.js';
 import { empty, head, table } from '../ui.js';
 import { url } from '../url.js';
@@ -61,12 +61,29 @@ function statementSums(entries, currency) {
         ['Paid out', change('PAYOUT')],
         ['Paid in', change('DEPOSIT')],
     ];
-    const closing = last.balance_minor < 0 ? 'The driver owes' : 'Owed to the driver';
     return sums(
         amountRow('Opening balance', first.balance_minor - first.change_minor, currency),
         ...changes.map(([name, minor]) => (minor ? amountRow(name, minor, currency) : null)),
-        amountRow(closing, Math.abs(last.balance_minor), currency, 'total'),
+        closingRow(last),
     );
+}
+
+/** @param {StatementEntry} last */
+const closingRow = ({ balance_minor: minor, currency }) =>
+    amountRow(minor < 0 ? 'The driver owes' : 'Owed to the driver', Math.abs(minor), currency, 'total');
+
+/**
+ * Returns the sums of days without an entry, from the last one before them.
+ * @param {string} id of the driver
+ * @param {URLSearchParams} query
+ * @param {AbortSignal} signal
+ */
+async function unchangedBalance(id, query, signal) {
+    const path = url('/v1/drivers/{id}/statement', { id, to: query.get('to'), limit: 10 });
+    /** @type {Statement} */
+    const { entries } = await readPages(path, 'entries', signal, { enough: 1 });
+    const [last] = entries;
+    return last && sums(amountRow('Opening balance', last.balance_minor, last.currency), closingRow(last));
 }
 
 /** @type {Paper} */
@@ -90,9 +107,13 @@ async function statement(driver, query, _, signal) {
         cell: (row) => (typeof of(row) === 'number' ? money(of(row) ?? 0, row.currency) : null),
     });
     /** @param {StatementEntry} entry */
-    const what = ({ kind, payment_method, reason, trip_id }) => {
+    const what = ({ kind, is_fee, payment_method, reason }) => {
         const method = payment_method ? `, ${(METHODS[payment_method] ?? '').toLowerCase()}` : '';
-        return h('span', KINDS[kind] + method, h('small', reason ?? short(trip_id ?? '')));
+        return h(
+            'span',
+            (is_fee ? 'Cancellation fee' : KINDS[kind]) + method,
+            h('small', reason?.replace(/ of trp_\w+$/, '')),
+        );
     };
     /** @type {Column<StatementEntry>[]} */
     const columns = [
@@ -114,6 +135,7 @@ async function statement(driver, query, _, signal) {
         letterhead(`Statement for ${found.driver}`, periodText(query), found.seller),
         entries.length ? table('Entries', columns, entries) : empty('Nothing was posted in these days.'),
         ...byCurrency(entries).map(({ rows, currency }) => statementSums(rows, currency)),
+        entries.length ? null : await unchangedBalance(driver, query, signal),
         h('p', { class: 'small-print' }, 'The balance is what the firm owes the driver.', ...today),
     ];
     const inFile = {

@@ -7,19 +7,20 @@
  * @import { BookingsPage, Driver, DriverMeta, Eligibility, Payment, Rider, TripsPage } from '../dev/types'
  */
 
-import { claims, get, Refusal, request } from '../api.js';
+import { get, Refusal, request } from '../api.js';
 import { h, show } from '../dom.js';
-import { ago, duration, money, percent, sentence, short, time, typed, words } from '../format.js';
+import { ago, dateAndTime, duration, money, percent, sentence, time, typed, words } from '../format.js';
 import { pointOf } from '../geo.js';
 import { labelOf, loadNames, nameOf, readCurrency, remember, zoneOf } from '../names.js';
 import { invitedText, paymentText, reasonText } from '../reasons.js';
+import { explained } from '../refusals.js';
+import { hasRole } from '../role.js';
 import { smallMap } from '../small-map.js';
 import {
     asCurl,
     call,
     card,
     change,
-    copy,
     empty,
     facts,
     failure,
@@ -35,6 +36,7 @@ import {
 import { url } from '../url.js';
 import { secondsUntil } from '../verification.js';
 import { amountOf } from './bill-actions.js';
+import { dutyButtons } from './duty.js';
 import { notesCard } from './notes.js';
 import { personalDataButtons } from './personal-data.js';
 import { readCities } from './report-parts.js';
@@ -46,9 +48,6 @@ const AGAIN_MS = 2_000;
 export async function open(visit) {
     await (visit.id.startsWith('drv_') ? driver(visit) : rider(visit));
 }
-
-/** Returns true for operators and this other role. @param {string} [role] */
-const hasRole = (role) => ['operator', role].includes(claims().role ?? 'operator');
 
 const HOUR = 3_600;
 /** @type {[string, string][]} */
@@ -128,6 +127,26 @@ function ban(path, { name, banned_until_ms }, again) {
     );
 }
 
+/**
+ * Returns the button that corrects a caller's name. Operators have the form in the settings.
+ * @param {Url<'/v1/riders/{id}'>} path
+ * @param {Rider} rider
+ * @param {() => void} again
+ */
+function rename(path, { name }, again) {
+    const onclick = async () => {
+        const done = await change({
+            title: 'Correct the name?',
+            text: 'New rides have the new name.',
+            button: 'Save',
+            fields: [{ name: 'name', label: 'Name', value: name, max: 128 }],
+            run: (body, key) => request('PATCH', path, { body, key }),
+        });
+        if (done) again();
+    };
+    return !hasRole() && h('button', { type: 'button', onclick }, 'Correct the name');
+}
+
 /** @type {[string, string][]} */
 const WALLET_CHANGES = [
     ['CREDIT', 'Credit: you have received money'],
@@ -141,7 +160,7 @@ const WALLET_CHANGES = [
  * @param {() => void} again
  */
 function fund(path, { name, balances }, again) {
-    if (['dispatcher', 'support'].includes(claims().role ?? '')) return null;
+    if (!hasRole('accountant')) return null;
     const onclick = async () => {
         const done = await change({
             title: `Change the wallet of ${name}?`,
@@ -264,9 +283,7 @@ function banned(until, eligibility) {
  * @param {Eligibility} of
  */
 const may = ({ allowed, detail }) =>
-    allowed
-        ? 'yes'
-        : `no: ${(detail ?? 'no reason given').replace(/; `.*/, '.').replace(/^./, (c) => c.toLowerCase())}`;
+    allowed ? 'yes' : `no: ${explained(detail ?? 'no reason given').replace(/^./, (c) => c.toLowerCase())}`;
 
 /**
  * Returns whether a driver gets offers. The record does not know whether their app is silent.
@@ -364,6 +381,11 @@ async function rider({ main, signal, id }) {
                         kind: 'main',
                         cell: (row) => link(row.booking_id, time(row.created_at_ms, zoneOf(row.city_id))),
                     },
+                    {
+                        name: 'Pickup',
+                        cell: ({ pickup_at_ms: at, city_id }) =>
+                            at ? dateAndTime(at, zoneOf(city_id)) : 'at once',
+                    },
                     { name: 'State', cell: (row) => state(row.status) },
                     {
                         name: 'From, to',
@@ -412,13 +434,9 @@ async function rider({ main, signal, id }) {
             head({
                 above: 'Rider',
                 title: name || 'Rider without a name',
-                below: h(
-                    'span',
-                    { class: 'line' },
-                    copy(short(rider_id), () => rider_id),
-                ),
                 actions: [
                     toSettings(`accounts?edit=${id}`, 'Edit'),
+                    rename(path, person, () => void draw()),
                     invite(id, person),
                     fund(path, person, () => void draw()),
                     currency && allowance(path, person, currency, () => void draw()),
@@ -502,7 +520,7 @@ async function driver({ main, signal, id }) {
     );
     // The focus may be in the trips, so they do not move when the rest is drawn again.
     const past = h('section', { class: 'card' }, h('h2', 'Trips'), trips);
-    const [top, notes] = [h('div'), notesCard(path, signal, () => zoneOf(known?.[0].city_id ?? 0))];
+    const [top, notes] = [h('div'), notesCard(path, signal, { zone: () => zoneOf(known?.[0].city_id ?? 0) })];
     /** @typedef {[Driver, Eligibility, DriverMeta | 'silent' | null]} Known */
     /** @type {Known | null} */
     let known = null;
@@ -540,18 +558,14 @@ async function driver({ main, signal, id }) {
             head({
                 above: h('a', { href: '#/drivers' }, 'Drivers'),
                 title: name || 'Driver without a name',
-                below: h(
-                    'span',
-                    { class: 'line' },
-                    state(person.status),
-                    copy(short(driver_id), () => driver_id),
-                ),
+                below: state(person.status),
                 actions: [
                     toSettings(`drivers?edit=${id}`, 'Edit'),
                     invite(id, person),
                     ...(isVerified(person) || !hasRole()
                         ? []
                         : [verify(path, person, () => void load().catch(draw))]),
+                    ...dutyButtons(path, person, () => void load().catch(draw)),
                     ban(path, person, () => void load().catch(draw)),
                     ...personalDataButtons(path, id, person, showErased),
                     asCurl(path, path.join('/can_accept_bookings'), path.join('/meta')),
@@ -585,7 +599,7 @@ async function driver({ main, signal, id }) {
                             ['Held', held(person.balances)],
                             [
                                 'Money',
-                                hasRole('support') || hasRole('accountant')
+                                hasRole('support', 'accountant')
                                     ? h('a', { href: `#/reports/statement/${id}` }, 'Statement')
                                     : null,
                             ],

@@ -4,9 +4,10 @@
 /** @import { Driver, Rider } from '../dev/types' */
 /** @typedef {Url<'/v1/riders/{id}' | '/v1/drivers/{id}'>} PersonUrl */
 
-import { claims, get, Refusal, request } from '../api.js';
+import { get, Refusal, request } from '../api.js';
 import { save } from '../csv.js';
 import { h, show } from '../dom.js';
+import { hasRole } from '../role.js';
 import { card, change, head } from '../ui.js';
 import { url } from '../url.js';
 
@@ -95,7 +96,7 @@ async function exportOf(path, id) {
  * @param {(page: Element) => void} replacePage shows what remains after the erasure
  */
 export function personalDataButtons(path, id, { name }, replacePage) {
-    if ((claims().role ?? 'operator') !== 'operator') return [];
+    if (!hasRole()) return [];
     const onExport = () =>
         change({
             title: `Export the data of ${name}?`,

@@ -4,11 +4,11 @@
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { DaybookRow, DaybookTotal, ListedDriver } from '../dev/types' */
 
-import { claims } from '../api.js';
 import { csv } from '../csv.js';
 import { h, show } from '../dom.js';
 import { dateAndTime, distance, duration, money, number, some, words } from '../format.js';
 import { reviewText } from '../reasons.js';
+import { hasRole } from '../role.js';
 import { card, empty, failure, head, link, single, table } from '../ui.js';
 import { url } from '../url.js';
 import * as parts from './report-parts.js';
@@ -92,10 +92,8 @@ function amountOf({ total_minor, driver_minor, cash_minor, currency }) {
 
 /** @param {DaybookRow[]} rows @param {string} zone */
 function ridesTable(rows, zone) {
-    // Accountants may not open a booking.
-    const opens = claims().role !== 'accountant';
     const timeOf = (/** @type {DaybookRow} */ { booking_id, at_ms }) =>
-        opens && booking_id ? link(booking_id, dateAndTime(at_ms, zone)) : dateAndTime(at_ms, zone);
+        booking_id ? link(booking_id, dateAndTime(at_ms, zone)) : dateAndTime(at_ms, zone);
     /** @type {Column<DaybookRow>[]} */
     const columns = [
         { name: 'Time', kind: 'main', cell: (row) => h('span', { class: 'when' }, timeOf(row)) },
@@ -203,7 +201,7 @@ function totalsTable(totals, by, query) {
             cell: (row) =>
                 h('i', { class: 'share-bar', vars: { '--share': Math.max(0, row.total_minor) / highest } }),
         },
-        by !== 'day' && {
+        (by === 'account' || (by === 'driver' && hasRole('support', 'accountant'))) && {
             name: 'To print',
             kind: 'number',
             cell: ({ key, name }) =>

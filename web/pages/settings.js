@@ -1,14 +1,13 @@
 // The settings of a firm. `#/settings/NAME` lists a section, `?new` and `?edit=ID` open its form, and
 // `#/settings` shows what is still missing.
 
-/** @import { Url } from '../url.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { Section } from '../settings/store.js' */
 /** @import { Visit } from '../ui.js' */
 
-import { get } from '../api.js';
 import { h } from '../dom.js';
 import { icon } from '../icons.js';
+import { hasRole, mayOpen } from '../role.js';
 import { checklist } from '../settings/checklist.js';
 import { classes, equipment } from '../settings/classes.js';
 import { formView } from '../settings/form.js';
@@ -16,7 +15,6 @@ import { cities, places, zones } from '../settings/geography.js';
 import { accounts, drivers, payouts, staff } from '../settings/people.js';
 import { extras, fixedPrices, tariffs } from '../settings/prices.js';
 import { failure, head } from '../ui.js';
-import { url } from '../url.js';
 
 /**
  * The sections by their addresses, under the headings of the menu.
@@ -37,19 +35,10 @@ const START = {
 /** What the operators of a tenant may change here. The other sections edit documents of the platform. */
 const TENANT_MENU = { People: { drivers, accounts, payouts } };
 
-/**
- * Returns whether the user may read a path. Each login has its own names for claims, so a request decides.
- */
-const mayRead = (/** @type {Url} */ path) =>
-    get(path, { retry_timeout_ms: 0 }).then(
-        () => true,
-        (error) => error.problem?.status !== 403,
-    );
-
 /** Returns the sections of an operator; `null` for accountants, who may open the payouts only. */
-async function sectionsOfUser() {
-    if (await mayRead(url('/v1/cluster/partitions'))) return MENU;
-    return (await mayRead(url('/v1/events', { wait_s: 0, max: 1 }))) ? TENANT_MENU : null;
+function sectionsOfUser() {
+    if (!hasRole()) return null;
+    return mayOpen('cluster') ? MENU : TENANT_MENU;
 }
 
 /** @param {typeof MENU} all @param {string} current */
@@ -67,8 +56,9 @@ function menu(all, current) {
  * @param {string} name
  * @param {Omit<Section, 'form'>} section
  * @param {AbortSignal} signal
+ * @param {() => void} again
  */
-async function listPage(name, { title, about, add, list }, signal) {
+async function listPage(name, { title, about, add, list }, signal, again) {
     const link = (/** @type {string} */ id, /** @type {Child} */ label) =>
         h('a', { href: `#/settings/${name}?edit=${encodeURIComponent(id)}` }, label);
     const actions = [
@@ -76,7 +66,7 @@ async function listPage(name, { title, about, add, list }, signal) {
     ];
     return [
         head({ title, below: about, actions }),
-        h('section', { class: 'card' }, await list({ signal, link })),
+        h('section', { class: 'card' }, await list({ signal, link, again })),
     ];
 }
 
@@ -106,7 +96,7 @@ async function formPage(name, section, { signal, query }) {
 export async function open(visit) {
     const { main, signal, query } = visit;
     /** @type {typeof MENU | null} */
-    const all = await sectionsOfUser();
+    const all = sectionsOfUser();
     const name = all ? visit.id || (all === MENU ? '' : 'drivers') : 'payouts';
     const section = Object.values(all ?? MENU).find((group) => Object.hasOwn(group, name))?.[name];
     const content = h('div');
@@ -116,7 +106,7 @@ export async function open(visit) {
             content.replaceChildren(
                 ...(await (isForm
                     ? formPage(name, section, visit)
-                    : listPage(name, section ?? START, signal))),
+                    : listPage(name, section ?? START, signal, () => void draw()))),
             );
             if (query.has('new')) content.querySelector('input')?.focus({ preventScroll: true });
         } catch (error) {

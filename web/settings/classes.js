@@ -2,9 +2,13 @@
 
 /** @import { Kind, Section } from './store.js' */
 
+import { h } from '../dom.js';
 import { table } from '../ui.js';
 import { Invalid, quantity, text, tick } from './fields.js';
 import { entryOf, nameFrom, readVehicles, withEntry } from './store.js';
+
+/** @param {{ name: string }} kind */
+const apiName = ({ name }) => h('details', h('summary', 'Details'), h('code', name));
 
 /** The longest name of a class in the API. */
 const NAME_MAX = 12;
@@ -26,7 +30,7 @@ export const classes = {
                     cell: ({ name, label, retired }) => link(name, retired ? `${label} (retired)` : label),
                 },
                 { name: 'Seats', cell: ({ seats }) => seats ?? '–' },
-                { name: 'Name in the API', cell: ({ name }) => name },
+                { name: 'For programs', cell: apiName },
             ],
             all,
             { faint: ({ retired }) => Boolean(retired) },
@@ -82,7 +86,7 @@ export const equipment = {
             'Equipment',
             [
                 { name: 'Equipment', kind: 'main', cell: ({ name, label }) => link(name, label) },
-                { name: 'Name in the API', cell: ({ name }) => name },
+                { name: 'For programs', cell: apiName },
             ],
             all,
         );

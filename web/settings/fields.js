@@ -39,7 +39,7 @@ export const caption = ({ label, optional }) => h('span', label, optional ? h('e
  *     unit?: (values: Values) => string, attributes?: Record<string, string | number> }} kind
  * @returns {Field}
  */
-function line(about, { parse, format = String, unit, attributes }) {
+export function line(about, { parse, format = String, unit, attributes }) {
     const control = () => {
         const { optional, locked, usual } = about;
         const input = h('input', {

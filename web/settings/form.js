@@ -8,8 +8,10 @@
 
 import { newKey, Refusal } from '../api.js';
 import { h, show } from '../dom.js';
+import { isConflict } from '../edits.js';
 import { icon } from '../icons.js';
 import { sentence } from '../format.js';
+import { fieldAndRule } from '../refusals.js';
 import { change, failure, say } from '../ui.js';
 import { Invalid } from './fields.js';
 
@@ -25,12 +27,6 @@ import { Invalid } from './fields.js';
  * @property {string} [button] "Save" by default
  * @property {Child} [beside] what stands beside the form
  */
-
-/** The code of the refusal of a change whose version is old. */
-const CONFLICT = 'POLICY_CHANGED';
-
-/** Returns the refusal of a change that was based on an old version. */
-export const conflict = () => new Refusal({ code: CONFLICT });
 
 /** @param {unknown} a @param {unknown} b */
 export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
@@ -164,9 +160,12 @@ export function formView(form, { signal, back, reload, done }) {
         // Without a response, the change may have been made. All later attempts then keep the key.
         mayBeSaved ||= problem.retryable === true;
         if (!mayBeSaved) key = newKey();
-        if (problem.code === CONFLICT) return rebase().catch((cause) => failure(cause));
-        // The node begins a refusal with the path of the field, as in `vehicle.seats: ...`.
-        const [, named, why = ''] = /^(?:\w+\.)*(\w+): (.*)/.exec(problem.detail ?? '') ?? [];
+        if (isConflict(error)) {
+            // The cluster has decided about this key, whatever became of earlier tries.
+            [key, mayBeSaved] = [newKey(), false];
+            return rebase().catch((cause) => failure(cause));
+        }
+        const [named, why] = fieldAndRule(problem.detail ?? '');
         const [name, text] = error instanceof Invalid ? [error.field, error.message] : [named, sentence(why)];
         const entry = entries.find(({ field, element }) => field.name === name && !element.hidden);
         if (!entry) return error instanceof Invalid ? notice('Not saved.', text) : failure(error);
@@ -195,7 +194,7 @@ export function formView(form, { signal, back, reload, done }) {
     const remove = async () => {
         const run = () =>
             Promise.resolve(form.removal?.run()).catch(async (error) => {
-                if (error.problem?.code !== CONFLICT) throw error;
+                if (!isConflict(error)) throw error;
                 await rebase();
                 throw new Refusal({ detail: 'Not removed, because another change came first. Try again.' });
             });

@@ -160,10 +160,9 @@ export const cities = {
         const [all, vehicles] = await Promise.all([readCities(), readVehicles()]);
         const old = entryOf(all, id, (city) => city.id);
         const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+        // It proposes no currency, because a wrong guess would reach every receipt.
         const fresh = {
             country: all[0]?.body.country ?? countryOf(timeZone),
-            // Browsers do not know a country's currency, and a wrong guess would reach every receipt.
-            currency: all[0]?.body.currency,
             time_zone: timeZone,
             languages: [new Intl.Locale(navigator.language).language],
             classes: ['SEDAN'],

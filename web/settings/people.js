@@ -1,27 +1,28 @@
 // Drivers with their cars, customers with an account, staff, and payouts.
 
-/** @import { Url } from '../url.js' */
-/** @import { Child } from '../dom.js' */
-/** @import { Driver, Rider } from '../dev/types' */
+/** @import { Column } from '../ui.js' */
+/** @import { Driver, ListedDriver, Rider } from '../dev/types' */
 /** @import { Option, Values } from './fields.js' */
 /** @import { Form } from './form.js' */
 /** @import { Section } from './store.js' */
 
 import { claims, get, newKey, request } from '../api.js';
 import { h } from '../dom.js';
+import { ifMatch } from '../edits.js';
 import { money, some } from '../format.js';
 import { loadNames, readCurrency } from '../names.js';
+import { paged } from '../paged.js';
 import { latest, progressIn, readTotals } from '../pages/report-parts.js';
+import { explained } from '../refusals.js';
 import { card, empty, filled, state, table } from '../ui.js';
 import { url } from '../url.js';
 import { lastDay, secondsUntil } from '../verification.js';
 import { DAY_MS } from '../zones.js';
+import { confirmIfKnown } from './duplicates.js';
 import { amount, choice, day, Invalid, phone, quantity, text, tick, ticks } from './fields.js';
-import { conflict, same } from './form.js';
 import { signInCard } from './sign-in.js';
 import {
     cityOptions,
-    DRIVERS_MAX,
     entryOf,
     kindOptions,
     labelIn,
@@ -37,32 +38,9 @@ import {
 
 const PHONE_HINT = 'With its country code: +351 912 345 678. A new number needs a new invitation.';
 
-/**
- * Fails if a person is no longer as the form has read them. Their records have no version, so a change
- * between this request and the next one can still be lost.
- * @template T
- * @param {Url} path @param {T} read @param {(person: T) => Values} valuesOf
- */
-async function requireUnchanged(path, read, valuesOf) {
-    if (!same(valuesOf(await get(path)), valuesOf(read))) throw conflict();
-}
-
 /** @param {[string, string][]} links addresses and their labels */
 const linksCard = (links) =>
     card('More', h('ul', ...links.map(([href, label]) => h('li', h('a', { href }, label)))));
-
-/** @param {Child} list @param {unknown[]} drivers */
-const withLimit = (list, drivers) =>
-    h(
-        'div',
-        list,
-        drivers.length === DRIVERS_MAX &&
-            h(
-                'p',
-                { class: 'hint' },
-                `These are the first ${DRIVERS_MAX} drivers. The search finds the others.`,
-            ),
-    );
 
 /** @param {number} ms */
 const dayOf = (ms) => new Date(ms).toLocaleDateString('sv');
@@ -164,10 +142,14 @@ async function saveDriver(
     // Not every role may write the field, so it is sent only if there is a number to set or remove.
     const licence_number = driver_licence ?? (old?.licence_number ? null : undefined);
     const body = { name, phone, city_id, licence_number, vehicle };
-    if (old) await requireUnchanged(url('/v1/drivers/{id}', { id: old.driver_id }), old, driverValues);
+    await confirmIfKnown(old, { phone, plate: vehicle.plate, call_sign: vehicle.call_sign }, key);
     /** @type {Driver} */
     const driver = await (old
-        ? request('PATCH', url('/v1/drivers/{id}', { id: old.driver_id }), { body, key })
+        ? request('PATCH', url('/v1/drivers/{id}', { id: old.driver_id }), {
+              body,
+              key,
+              headers: ifMatch(old),
+          })
         : request('POST', url('/v1/drivers'), { body, key }));
     const [path, now] = [url('/v1/drivers/{id}/kyc', { id: driver.driver_id }), driverValues(driver)];
     if (verified && !(now.verified && now.until === until)) await request('PUT', path, { body: { for_s } });
@@ -184,18 +166,19 @@ export const drivers = {
         const [all, vehicles] = await Promise.all([readDrivers(signal), readVehicles()]);
         if (!all.length) return empty('There is no driver yet.');
         const classes = kindOptions(vehicles.body.classes);
-        const list = table(
-            'Drivers',
-            [
-                { name: 'Driver', kind: 'main', cell: ({ driver_id, name }) => link(driver_id, name) },
-                { name: 'Call sign', cell: ({ call_sign }) => call_sign || '–' },
-                { name: 'Plate', cell: ({ plate }) => plate || '–' },
-                { name: 'Class', cell: ({ vehicle_type }) => labelIn(classes, vehicle_type) },
-                { name: 'Now', cell: ({ status }) => state(status) },
-            ],
+        /** @type {Column<ListedDriver>[]} */
+        const columns = [
+            { name: 'Driver', kind: 'main', cell: ({ driver_id, name }) => link(driver_id, name) },
+            { name: 'Call sign', cell: ({ call_sign }) => call_sign || '–' },
+            { name: 'Plate', cell: ({ plate }) => plate || '–' },
+            { name: 'Class', cell: ({ vehicle_type }) => labelIn(classes, vehicle_type) },
+            { name: 'Now', cell: ({ status }) => state(status) },
+        ];
+        return paged(
             all,
+            (page) => page,
+            (rows) => table('Drivers', columns, rows),
         );
-        return withLimit(list, all);
     },
     async form(id, signal) {
         /** @type {Driver | null} */
@@ -348,10 +331,9 @@ export const accounts = {
             values: old ? accountValues(old) : { account: true },
             groups: [{ fields }],
             async save(values, key) {
-                if (old) await requireUnchanged(path, old, accountValues);
                 const options = { body: { ...values, phone: values.phone ?? null }, key };
                 const rider = await (old
-                    ? request('PATCH', path, options)
+                    ? request('PATCH', path, { ...options, headers: ifMatch(old) })
                     : request('POST', url('/v1/riders'), options));
                 opened.add(rider.rider_id);
             },
@@ -539,7 +521,7 @@ async function rentForm(signal) {
                     key: `${key}-${id}`,
                 }).then(
                     () => void charged.add(id),
-                    (error) => `${all.find((it) => it.driver_id === id)?.name} (${error.message})`,
+                    (error) => `${all.find((it) => it.driver_id === id)?.name} (${explained(error.message)})`,
                 );
             const failed = (
                 await readEach(
@@ -561,10 +543,9 @@ export const payouts = {
     add: 'Charge rent',
     about: 'Rides by card or on account raise what you owe a driver. For cash rides, they owe you commission and tax.',
     async list({ signal, link }) {
-        /** @type {Driver[]} */
-        const all = await readEach(await readDrivers(signal), ({ driver_id }) =>
-            get(url('/v1/drivers/{id}', { id: driver_id }), { signal }),
-        );
+        const all = await readDrivers(signal);
+        const read = (/** @type {ListedDriver[]} */ page) =>
+            readEach(page, ({ driver_id }) => get(url('/v1/drivers/{id}', { id: driver_id }), { signal }));
         if (!all.length) return empty('There is no driver yet.');
         const column = (/** @type {string} */ name, /** @type {(balance: any) => number} */ part) => ({
             name,
@@ -573,29 +554,25 @@ export const payouts = {
                 balances.flatMap((it) => (part(it) > 0 ? [money(part(it), it.currency)] : [])).join(', ') ||
                 '–',
         });
-        const list = table(
-            'Balances of drivers',
-            [
-                { name: 'Driver', kind: 'main', cell: ({ driver_id, name }) => link(driver_id, name) },
-                column('You owe', ({ balance_minor }) => balance_minor),
-                column('They owe', ({ balance_minor }) => -balance_minor),
-                column('Held', ({ held_minor }) => held_minor),
-                {
-                    name: 'Rides',
-                    kind: 'number',
-                    cell: ({ driver_id }) =>
-                        h('a', { href: `#/reports/statement/${driver_id}` }, 'Statement'),
-                },
-            ],
-            all,
-        );
-        return withLimit(list, all);
+        /** @type {Column<Driver>[]} */
+        const columns = [
+            { name: 'Driver', kind: 'main', cell: ({ driver_id, name }) => link(driver_id, name) },
+            column('You owe', ({ balance_minor }) => balance_minor),
+            column('They owe', ({ balance_minor }) => -balance_minor),
+            column('Held', ({ held_minor }) => held_minor),
+            {
+                name: 'Rides',
+                kind: 'number',
+                cell: ({ driver_id }) => h('a', { href: `#/reports/statement/${driver_id}` }, 'Statement'),
+            },
+        ];
+        return paged(all, read, (rows) => table('Balances of drivers', columns, rows));
     },
     async form(id, signal) {
         if (!id) return rentForm(signal);
         const path = url('/v1/drivers/{id}', { id });
         /** @type {Driver} */
-        const { name, city_id, balances = [] } = await get(path);
+        const { name, city_id, version, balances = [] } = await get(path);
         const city = await readDocument(`city.${city_id}`, { currency: await readCurrency() });
         const all = [...new Set([...balances.map(({ currency }) => currency), city.body.currency])];
         const currency = (/** @type {Values} */ values) => values.currency ?? all[0];
@@ -647,6 +624,7 @@ export const payouts = {
             async save(values, key) {
                 await request('POST', path.join('/adjustments'), {
                     body: { ...values, currency: currency(values) },
+                    headers: ifMatch({ version }),
                     key,
                 });
             },

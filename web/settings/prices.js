@@ -8,7 +8,8 @@
 import { config } from '../api.js';
 import { h } from '../dom.js';
 import { money } from '../format.js';
-import { empty, table } from '../ui.js';
+import { change, empty, table } from '../ui.js';
+import { datesField, dateText, hoursField } from './calendar.js';
 import { amount, choice, Invalid, quantity, text, tick, ticks } from './fields.js';
 import { same } from './form.js';
 import { readZones } from './geography.js';
@@ -84,37 +85,47 @@ const idOf = (where) =>
 export const isFixed = ({ set }) => Boolean(set.tariff?.fixed_minor);
 
 /**
- * Returns the rules with new prices in place of old ones. A new rule goes before the first of its kind that
- * has more conditions, so that the more specific price wins. What else an old rule sets is kept.
+ * Returns the rules with each new price in the place of an old one. A further price goes before the first of
+ * its kind that has more conditions, so that the more specific one wins. What else an old rule sets is kept.
  * @param {Rule[]} rules
  * @param {Rule[]} old
  * @param {{ where: Values, tariff: Values }[]} prices
  */
 export function withPrices(rules, old, prices) {
     const conditions = (/** @type {Rule} */ { where }) => Object.keys(where).length;
-    const priceFor = (/** @type {Rule} */ rule) =>
-        prices.find(({ where }) => idOf(where) === idOf(rule.where));
+    const fresh = prices.map(({ where, tariff }) => ({ where: defined(where), set: { tariff } }));
+    const rivals = (/** @type {Rule} */ rule, /** @type {Rule} */ other) =>
+        other.set.tariff && isFixed(other) === isFixed(rule);
+    const isTaken = (/** @type {Rule} */ rule) =>
+        rules.some((it) => !old.includes(it) && rivals(rule, it) && idOf(it.where) === idOf(rule.where));
+    const isKept = (/** @type {Rule} */ rule) => old.some(({ where }) => idOf(where) === idOf(rule.where));
+    if (fresh.some((rule) => isTaken(rule) && !isKept(rule)))
+        throw new Invalid('These rides have a price already. Change that one instead.');
     const all = rules.flatMap((rule) => {
         if (!old.includes(rule)) return [rule];
-        const set = defined({ ...rule.set, tariff: priceFor(rule)?.tariff });
-        return Object.keys(set).length ? [{ ...rule, set }] : [];
+        const price = fresh[old.indexOf(rule)];
+        const rest = defined({ ...rule.set, tariff: undefined });
+        if (price && idOf(price.where) === idOf(rule.where))
+            return [{ ...rule, set: { ...rest, ...price.set } }];
+        return [...(same(rest, {}) ? [] : [{ ...rule, set: rest }]), ...(price ? [price] : [])];
     });
-    for (const price of prices.filter((it) => !old.some((rule) => priceFor(rule) === it))) {
-        const rule = { where: defined(price.where), set: { tariff: price.tariff } };
-        const isRival = (/** @type {Rule} */ other) => other.set.tariff && isFixed(other) === isFixed(rule);
-        if (all.some((other) => isRival(other) && idOf(other.where) === idOf(rule.where)))
-            throw new Invalid('These rides have a price already. Change that one instead.');
-        const next = all.findIndex((other) => isRival(other) && conditions(other) > conditions(rule));
+    for (const rule of fresh.slice(old.length)) {
+        const next = all.findIndex((other) => rivals(rule, other) && conditions(other) > conditions(rule));
         all.splice(next < 0 ? all.length : next, 0, rule);
     }
     return all;
 }
 
 /** Says which rides meet conditions, apart from their zones. @param {Values} where @param {Prices} prices */
-function ridesOf({ vehicles, cities, hours, from: _, to: __, ...rest }, prices) {
+function ridesOf({ vehicles, cities, hours, dates, from: _, to: __, ...rest }, prices) {
     const named = (/** @type {any[] | undefined} */ values, /** @type {Option[]} */ options) =>
         values?.map((value) => labelIn(options, value)).join(' or ');
-    const parts = [named(vehicles, prices.classes), named(cities, prices.cities), hours];
+    const parts = [
+        named(vehicles, prices.classes),
+        named(cities, prices.cities),
+        dates?.map(dateText).join(' or '),
+        hours,
+    ];
     return (
         [...parts, ...Object.keys(rest).map((name) => `by ${name}`)].filter(Boolean).join(', ') || 'All rides'
     );
@@ -132,12 +143,19 @@ const cityField = ({ cities }) =>
 /** Returns the fields for its other conditions. @param {Prices} prices */
 const conditionFields = ({ classes }) => [
     ticks({ name: 'vehicles', label: 'Only these classes', optional: true, options: classes }),
-    text({
+    datesField({
+        name: 'dates',
+        label: 'Only these dates',
+        optional: true,
+        wide: true,
+        hint: 'Such as "24 Dec, 25 Dec" for every year, or "28 Mar 2027" for one.',
+    }),
+    hoursField({
         name: 'hours',
         label: 'Only these hours',
         optional: true,
         wide: true,
-        hint: 'In the time of the city, such as "22:00-06:00" or "sat,sun 00:00-24:00".',
+        hint: 'In the time of the city, such as "22:00-06:00", "Sat, Sun" or "Mon-Fri 7:00-9:30".',
     }),
 ];
 
@@ -171,7 +189,9 @@ function tariffGroups({ base, currency, perDistance }, isRule) {
     return [
         {
             title: 'Fare',
-            about: isRule ? 'An empty field keeps the value of the standard tariff.' : '',
+            about: isRule
+                ? 'An empty field keeps the value of the last tariff above this one that fits the ride.'
+                : '',
             fields: [
                 price('base_minor', 'Starting price'),
                 price('per_distance_minor', perDistance),
@@ -265,7 +285,7 @@ function standardTariff(prices) {
         advice: (values) =>
             example(values, prices.currency({}), prices.unit({})) +
             (values.cancel_fee_minor && values.payment_methods?.includes('CARD') === false
-                ? ' Without cards, riders cannot pay a cancellation fee, and it blocks their next booking. Set it to 0.'
+                ? ' Without cards, riders pay a cancellation fee at the office, and two unpaid ones block their app.'
                 : ''),
         save: ({ payment_methods, also_vehicles = [], ...tariff }) =>
             prices.save({
@@ -280,9 +300,9 @@ const tariffRules = ({ rules }) => rules.filter((rule) => rule.set.tariff && !is
 /** @type {Section} */
 export const tariffs = {
     title: 'Tariffs',
-    about: 'The standard tariff applies unless one below it fits the ride. If several fit, the last one wins.',
+    about: 'The standard tariff applies unless one below it fits the ride. If several fit, each overrides those above it, in the fields that it sets.',
     add: 'New tariff',
-    async list({ link }) {
+    async list({ link, again }) {
         const prices = await readPrices();
         /** @type {Rule} */
         const standard = { where: {}, set: {} };
@@ -296,6 +316,19 @@ export const tariffs = {
             rule === standard
                 ? link(STANDARD, 'Standard tariff')
                 : link(idOf(rule.where), ridesOf(rule.where, prices));
+        const own = tariffRules(prices);
+        const moveUp = (/** @type {Rule} */ rule) => {
+            const above = own[own.indexOf(rule) - 1];
+            if (!above) return null;
+            const rules = prices.rules.map((it) => (it === rule ? above : it === above ? rule : it));
+            const onclick = async () => {
+                const text = `For rides that fit both, “${ridesOf(above.where, prices)}” then overrides it.`;
+                const title = `Move “${ridesOf(rule.where, prices)}” up?`;
+                await change({ title, text, button: 'Move it', run: () => prices.save({ rules }) });
+                again();
+            };
+            return h('button', { type: 'button', class: 'small', onclick }, 'Move up');
+        };
         return table(
             'Tariffs',
             [
@@ -304,8 +337,9 @@ export const tariffs = {
                 column(prices.perDistance, 'per_distance_minor'),
                 column('Per minute', 'per_minute_minor'),
                 column('Minimum', 'minimum_minor'),
+                ...(own.length > 1 ? [{ name: 'Order', cell: moveUp }] : []),
             ],
-            [standard, ...tariffRules(prices)],
+            [standard, ...own],
         );
     },
     async form(id) {
@@ -328,14 +362,14 @@ export const tariffs = {
                     prices.unit(values),
                 ),
             save(values) {
-                const { vehicles, cities, hours, ...own } = /** @type {Values} */ ({
+                const { vehicles, cities, hours, dates, ...own } = /** @type {Values} */ ({
                     cities: old?.where.cities,
                     ...values,
                 });
-                const where = { ...old?.where, vehicles, cities, hours };
+                const where = { ...old?.where, vehicles, cities, hours, dates };
                 const tariff = defined({ ...old?.set.tariff, ...own });
                 if (idOf(where) === idOf({}))
-                    throw new Invalid('Choose classes or hours for this tariff.', 'vehicles');
+                    throw new Invalid('Choose classes, dates or hours for this tariff.', 'vehicles');
                 if (same(tariff, {})) throw new Invalid('Fill in at least one price.', 'base_minor');
                 return save([{ where, tariff }]);
             },
@@ -396,7 +430,7 @@ export const fixedPrices = {
         const prices = await readPrices();
         const old = entryOf(fixedIn(prices.rules), id, ({ rule }) => idOf(rule.where));
         const save = (/** @type {Parameters<typeof withPrices>[2]} */ wanted) => {
-            const rules = old ? [old.rule, old.back ?? old.rule] : [];
+            const rules = [old?.rule, old?.back].filter((rule) => rule !== undefined);
             return prices.save({ rules: withPrices(prices.rules, rules, wanted) });
         };
         /** @type {Option[]} */

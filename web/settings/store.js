@@ -18,16 +18,14 @@ import { url } from '../url.js';
  * @property {(id: string | null, signal: AbortSignal) => Promise<Form>} form
  */
 /**
- * `link` opens the form of an id.
- * @typedef {{ signal: AbortSignal, link: (id: string, label: Child) => Child }} Page
+ * `link` opens the form of an id, and `again` reads the list again.
+ * @typedef {{ signal: AbortSignal, link: (id: string, label: Child) => Child, again: () => void }} Page
  */
 /**
  * `save` replaces the version that was read, or fails.
  * @typedef {{ body: any, save: (body: any) => Promise<void> }} Stored
  */
 
-/** The most drivers that a list here shows. The search finds the others. */
-export const DRIVERS_MAX = 500;
 /** Requests for single records at a time. */
 const AT_ONCE = 4;
 
@@ -76,18 +74,18 @@ export const kindOptions = (kinds) =>
 /** Returns the text of a value. @param {Option[]} options @param {any} value */
 export const labelIn = (options, value) => options.find(([known]) => known === value)?.[1] ?? String(value);
 
-/** Returns up to {@link DRIVERS_MAX} drivers, by name. @param {AbortSignal} signal */
+/** Returns all drivers, by name. @param {AbortSignal} signal */
 export async function readDrivers(signal) {
     /** @type {ListedDriver[]} */
     const drivers = [];
     let cursor = '';
     do {
-        const page = await get(url('/v1/drivers', { limit: 100, cursor }), { signal });
+        const page = await get(url('/v1/drivers', { limit: 200, cursor }), { signal });
         if (page.partial) throw new Refusal({ detail: 'A part of the cluster does not respond.' });
         drivers.push(...page.drivers);
         cursor = page.next_cursor ?? '';
-    } while (cursor && drivers.length < DRIVERS_MAX);
-    return drivers.slice(0, DRIVERS_MAX).sort((a, b) => a.name.localeCompare(b.name));
+    } while (cursor);
+    return drivers.sort((a, b) => a.name.localeCompare(b.name));
 }
 
 /**
