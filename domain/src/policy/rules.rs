@@ -107,7 +107,7 @@ pub struct Conditions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hours: Option<String>,
     /// It was created on one of these dates of the city, as in `2027-03-28` or, for every year,
-    /// `12-24`. With `hours`, the date counts on which they begin.
+    /// `12-24`. With `hours`, the date counts on which they begin. Needs feature level 4.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dates: Vec<String>,
     /// The flag has this variant, as in `wide-search=on`. The flag must have `by: city-hour`.

@@ -342,6 +342,13 @@ impl Documents {
             let detail = format!("why: may have at most {REASON_LEN_MAX} characters");
             return Err(Refusal::new(Code::BadRequest, detail));
         }
+        // Each value of the document `flags` has rules of its own.
+        let mut parts = body.as_object().into_iter().flat_map(Map::values);
+        if (has_rule_with_dates(&body) || parts.any(has_rule_with_dates))
+            && self.0.ledger.watch_cluster_info().borrow().cluster.level < Level::FOURTH
+        {
+            return Err(Refusal::new(Code::NotReady, "rules can have dates from feature level 4"));
+        }
         let body = (kind.check)(&self.0.current, id, body)?;
         let new = NewDocument {
             name: name.to_owned(),
@@ -358,12 +365,6 @@ impl Documents {
 
     /// Checks and stores a change. Returns once this node has it, or a second later.
     pub async fn set(&self, name: &str, edit: Edit) -> Result<Document, Refusal> {
-        let mut rules = edit.body["rules"].as_array().into_iter().flatten();
-        if rules.any(|rule| !rule["where"]["dates"].is_null())
-            && self.0.ledger.watch_cluster_info().borrow().cluster.level < Level::FOURTH
-        {
-            return Err(Refusal::new(Code::NotReady, "rules can have dates from feature level 4"));
-        }
         self.store(self.validate_edit(name, edit)?).await
     }
 
@@ -470,6 +471,10 @@ impl Documents {
 /// the history of documents has only what people have changed.
 pub fn reject_internal(name: &str) -> Result<(), Refusal> {
     if [drill::NAME, ARCHIVE_LOSS].contains(&name) { Err(not_found(name)) } else { Ok(()) }
+}
+
+fn has_rule_with_dates(body: &Value) -> bool {
+    body["rules"].as_array().into_iter().flatten().any(|rule| !rule["where"]["dates"].is_null())
 }
 
 pub fn not_found(name: &str) -> Refusal {
