@@ -8,10 +8,10 @@ use proto::codec;
 use proto::record::{Booking, Driver, Rider};
 use proto::slot::frozen_hash;
 
-/// Returns the version of a booking's details. A new time or place makes a new booking.
-pub fn of_booking(Booking { desk, quote, .. }: &Booking) -> u64 {
+/// Returns the version of a booking's details. A new time or pickup makes a new booking.
+pub fn of_booking(Booking { desk, quote, stops, destination, .. }: &Booking) -> u64 {
     let details = desk.as_ref().map(|it| (&it.passenger, &it.note, &it.reference));
-    frozen_hash(&codec::encode(&(details, quote.agreed_minor, quote.tip_minor)))
+    frozen_hash(&codec::encode(&(details, stops, destination, quote.agreed_minor, quote.tip_minor)))
 }
 
 /// Returns the version of a rider's profile.
@@ -25,5 +25,6 @@ pub fn of_rider(Rider { name, profile, tier, .. }: &Rider) -> u64 {
 /// balance.
 pub fn of_driver(Driver { name, profile, city, vehicle, kyc, adjustments, .. }: &Driver) -> u64 {
     let profile = (name, &profile.phone, &profile.locale, &profile.licence);
-    frozen_hash(&codec::encode(&(profile, city, vehicle, kyc, adjustments)))
+    let verified_until = kyc.as_ref().map(|it| it.until);
+    frozen_hash(&codec::encode(&(profile, city, vehicle, verified_until, adjustments)))
 }
