@@ -47,13 +47,14 @@ export function seriesSteps(body, times, when, headers) {
 
 /**
  * Returns the requests that move rides to the time of day of `to_ms`. Each keeps its day and its details.
+ * The last one confirms them, and the ride before them.
  * @param {Booking[]} rides
  * @param {number} to_ms
  * @param {number} now
  * @returns {Step[]}
  */
 export function movedSteps(rides, to_ms, now) {
-    return rides.map((booking) => {
+    return rides.map((booking, n) => {
         const zone = booking.time_zone ?? undefined;
         const { places, values } = copyOf(booking, now);
         values.when = `${dateOf(booking.pickup_at_ms ?? 0, zone)} ${local(to_ms, zone).slice(-5)}`;
@@ -62,7 +63,7 @@ export function movedSteps(rides, to_ms, now) {
             ...detailsOf(values, booking.currency, ''),
             vehicle_type: booking.vehicle_type,
             payment_method: booking.payment_method,
-            confirm_rides: 0,
+            confirm_rides: n === rides.length - 1 ? rides.length + 1 : 0,
         };
         return step(url('/v1/bookings/{id}/replace', { id: booking.booking_id }), body, ifMatch(booking));
     });

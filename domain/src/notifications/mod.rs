@@ -500,8 +500,8 @@ fn job_changed(driver: DriverId, booking: BookingId, trip: TripId) -> Draft {
 fn confirmation(booking: &Booking, series: Option<(u8, WallMs)>) -> Draft {
     let message = match series {
         _ if booking.schedule.is_none() => Message::ChangedToNow,
-        _ if booking.replaces.is_some() => Message::Changed,
         Some(_) => Message::BookedSeries,
+        None if booking.replaces.is_some() => Message::Changed,
         None => Message::Booked,
     };
     let mut draft = about_search(booking, message).with([("pickup", address(&booking.pickup))]);

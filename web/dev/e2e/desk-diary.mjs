@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { DAY_MS, local, momentsOf } from '../../zones.js';
 import { CITY, PLACES, scenario } from '../stage.mjs';
+import { corner } from '../town.mjs';
 
 const ZONE = CITY.time_zone;
 const tariff = { base_minor: 115_000_000 };
@@ -139,4 +140,30 @@ await scenario({ sms: true, city, settings: { policy } }, async (stage) => {
     await dee.start();
     await goTo('On board', PLACES.airport);
     await look('aboard');
+
+    // A series moves to another time of day. The day without a ride stays so.
+    const bo = await stage.rider({ name: 'Bo Marsh' });
+    const days = [0, 1, 3].map((n) => dates[n]);
+
+    for (const day of days) {
+        const ride = {
+            pickup: corner(2, 3),
+            destination: corner(7, 2),
+            pickup_at: `${day}T09:30`,
+            by_staff: true,
+            confirm_rides: 0,
+        };
+        await stage.api('POST', '/v1/bookings', ride, { headers: { 'x-user-id': bo.id } });
+    }
+    await desk.keys('Escape', 'Alt+j', 'f', bo.phone.slice(-7));
+    await rows(3);
+    await desk.keys('ArrowDown', 'r');
+    await desk.fill('Move the 2 later rides', true);
+    await sendWith('10:00', '3 rides changed for Bo Marsh.');
+    const { bookings } = await stage.api('GET', `/v1/riders/${bo.id}/bookings?scheduled=true`);
+    assert.deepEqual(
+        bookings.map(({ pickup_at_ms }) => local(pickup_at_ms, ZONE)).sort(),
+        days.map((day) => `${day} 10:00`),
+    );
+    await stage.sms.to(bo.phone, /3 rides/);
 });
