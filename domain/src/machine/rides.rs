@@ -119,12 +119,20 @@ impl Machine {
         }
         let rider = self.riders.edit(&old.rider).ok_or(Code::RiderNotFound)?;
         let BookingDraft { details, terms } = *draft?;
+        let is_by_staff = details.origin.is_call();
+        // It would spare the rider the fee for a cancellation.
+        if !is_by_staff && trip.is_some() {
+            return Err(Code::BookingAssigned);
+        }
         let payment = terms.payment;
         let confirm_rides = details.confirm_rides;
         let mut next = Booking::new(replacement, rider.id, details, terms, at);
         next.card.clone_from(&rider.card);
         desk::inherit(&mut next, old);
-        keep_wallet(&mut next, old, effects.rules);
+        // Nobody here can check a wallet of another region.
+        if is_by_staff {
+            keep_wallet(&mut next, old, effects.rules);
+        }
         let redirected = desk::redirection(old.passenger(), &next);
         schedule::wait_or_open(&mut next, at);
         let mut without_old = rider.clone();
@@ -132,7 +140,7 @@ impl Machine {
         rider::check_admission(&without_old, &next, at)?;
         // The old booking's payment method was already accepted, so staff need not find a new one.
         // A rider could turn a short ride into one that their wallet does not cover.
-        if next.method != old.method || !next.origin.is_call() {
+        if next.method != old.method || !is_by_staff {
             let with_inherited_tip = PaymentTerms { reserve_minor: next.reserve_minor, ..payment };
             rider::check_money(&without_old, &next, with_inherited_tip, at)?;
         }
@@ -149,8 +157,11 @@ impl Machine {
             Ok(())
         })?;
         self.add_booking(next.clone(), effects);
-        self.emit_confirmation(&next, confirm_rides, effects);
-        effects.emit(Key::Rider(next.rider), redirected);
+        // A rider could have any text sent to any number, as the address for their passenger.
+        if is_by_staff {
+            self.emit_confirmation(&next, confirm_rides, effects);
+            effects.emit(Key::Rider(next.rider), redirected);
+        }
         Ok(Entity::Booking(Box::new(next)))
     }
 

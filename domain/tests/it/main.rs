@@ -18,6 +18,7 @@ mod phone_backup;
 mod refusals;
 mod region_change;
 mod regions;
+mod replacements;
 mod replay;
 mod schedule;
 mod script;

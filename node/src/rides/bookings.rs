@@ -130,12 +130,9 @@ pub(crate) async fn replace(
     let old = app.router.send(GetBooking { booking }, call.context()).await.value()?;
     if let Some(rider) = own {
         app.cluster_info.require_level(Level::FOURTH)?;
-        if rider != old.rider {
+        // They would lose a price or a driver that the office has promised.
+        if rider != old.rider || old.origin.is_call() {
             return Err(Refusal::from(Code::Unauthorized).into());
-        }
-        // It would spare the rider the fee for a cancellation.
-        if old.trip.is_some() && !old.state.is_over() {
-            return Err(Refusal::from(Code::BookingAssigned).into());
         }
     }
     sent.value.by_staff = own.is_none();

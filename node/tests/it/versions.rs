@@ -70,7 +70,7 @@ async fn a_rider_changes_their_own_booking_until_it_has_a_driver() {
     let dee = office.free_driver("dee", SQUARE).await;
     office.accept(&dee).await;
     let refused = replace("ada", &text(&now["booking_id"]), &for_later(&firm, 3)).await;
-    refused.problem(409, "BOOKING_ASSIGNED");
+    refused.problem(409, "BOOKING_ALREADY_ASSIGNED");
     firm.node.stop().await;
 }
 
