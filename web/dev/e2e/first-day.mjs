@@ -49,7 +49,7 @@ await scenario({ city: false, sms: true, settings: { policy: PATIENT } }, async 
         'Your commission': '15',
     });
     await owner.see('A ride of 5 km and 12 minutes costs €14.80');
-    await owner.see('Set it to 0');
+    await owner.see('riders pay a cancellation fee at the office');
     await owner.fill('Cancellation fee', '0');
     await owner.audit('first-day-tariff');
     await owner.click('Save');

@@ -159,7 +159,18 @@ await scenario({}, async (stage) => {
     await rider.click('Home');
     await rider.see('Upcoming');
     await rider.audit('ride-upcoming');
-    await press(rider, '.sheet .row', 'Cancel');
+    await press(rider, '.sheet .row', 'Change', 'Options');
+    await rider.fill('Note for the driver', 'Two suitcases');
+    const scheduled = async () =>
+        (await stage.api('GET', `/v1/riders/${ada.id}/bookings?scheduled=true`)).bookings;
+    const [before] = await scheduled();
+    await press(rider, 'Done', 'Save the change');
+    await rider.see('Your ride is booked');
+    assert.deepEqual(
+        (await scheduled()).map(({ pickup_at_ms, note }) => [pickup_at_ms, note]),
+        [[before.pickup_at_ms, 'Two suitcases']],
+    );
+    await rider.click('Cancel');
     await rider.see('free of charge');
     await rider.click('Yes, cancel');
     await rider.see('Booking cancelled');
@@ -177,6 +188,7 @@ await scenario({}, async (stage) => {
     await rider.audit('ride-history');
     await driver.click('Statement');
     await driver.see('25.00', 'dialog');
+    await driver.see(/Earned this week\s*\d rides?/, 'dialog');
     await driver.audit('drive-statement');
     await assertDocumented(stage);
 });

@@ -112,8 +112,8 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await edit('classes', 'New class');
     await save({ Name: 'Large van', Seats: '8' });
     await edit('tariffs', 'New tariff');
-    await refused({ 'Per kilometre': '2' }, 'Choose classes or hours');
-    await refused({ 'Only these hours': 'at night' }, 'must be like');
+    await refused({ 'Per kilometre': '2' }, 'Choose classes, dates or hours');
+    await refused({ 'Only these hours': 'at night' }, 'Write hours such as');
     await save({ 'Only these hours': '', 'Large van': true });
     await page.see('€2.00');
     await page.audit('settings-tariffs');
@@ -148,9 +148,24 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await save({ 'Starting price': '550' });
     await page.see('¥550');
 
+    // Christmas nights cost more. A tariff keeps its place when its hours change.
+    await edit('tariffs', 'New tariff');
+    await save({
+        'Only these dates': '24 Dec, Dec 25',
+        'Only these hours': '22:00 - 06:00',
+        'Starting price': '9',
+    });
+    await edit('tariffs', 'Large van');
+    await save({ 'Only these hours': 'Sat, Sun', 'Only these dates': '28 Mar 2027' });
+    const dated = (await stored('policy')).rules.map(({ where }) => where).filter(({ dates }) => dates);
+    assert.deepEqual(dated, [
+        { vehicles: van, dates: ['2027-03-28'], hours: 'sat,sun 00:00-24:00' },
+        { dates: ['12-24', '12-25'], hours: '22:00-06:00' },
+    ]);
+
     await edit('equipment', 'New equipment');
     await save({ Name: 'Ski rack' });
-    await page.see('custom_1');
+    assert.equal((await stored('vehicles')).capabilities.at(-1).name, 'custom_1');
 
     await edit('extras', 'New extra');
     await save({ Name: 'Bridge toll', 'At most': '4,2' });
@@ -174,7 +189,7 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await page.see('Show the bill');
     await page.audit('settings-accounts');
 
-    // Drivers have no version, so the form compares them. A new plate keeps the verification that is ticked.
+    // A new plate keeps the verification that is ticked.
     const dee = await stage.driver();
     const driver = () => stage.api('GET', `/v1/drivers/${dee.id}`);
     await edit('drivers', 'Dee Virta');
@@ -210,6 +225,15 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
         [name, vehicle.plate, vehicle.call_sign, kyc_verified],
         ['Dee Salo', 'NEW-1', '7', true],
     );
+
+    await stage.driver({ name: 'Rui Costa', city_id: 2, vehicle: { plate: 'OLD-2' } });
+    await page.reload();
+    await edit('drivers', 'Rui Costa');
+    await page.fill('Number plate', 'new 1');
+    await page.click('Save');
+    await page.see('Dee Salo has the same number plate.', 'dialog');
+    await page.click('Save all the same');
+    await page.gone('Cancel', 'main');
 
     await edit('staff', 'New member');
     await page.fillAll({ Name: 'Zoë Kallio', Role: 'Accountant' });
