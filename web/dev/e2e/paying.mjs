@@ -9,8 +9,8 @@ import { corner } from '../town.mjs';
 
 const { hotel, museum, hospital } = PLACES;
 const PAY = 'Pay with Visa 3184';
-/** The meter believes up to 70 m/s. */
-const SPEED_M_PER_MS = 0.06;
+/** The meter believes up to 70 m/s. The rest is for positions that a busy browser delivers late. */
+const SPEED_M_PER_MS = 0.04;
 /** Longer than the ten seconds after which a silent car gets no offers. */
 const PARKED_MS = 12_000;
 
