@@ -23,10 +23,10 @@ import { pageOf, time } from './format.js';
 import { onIncidents, openIncidents, watchIncidents } from './incidents.js';
 import { readWarnings, warningCount } from './live.js';
 import { readCountry, readLabels } from './names.js';
-import { resumeOutbox } from './outbox.js';
+import { resumeOutbox, unconfirmed } from './outbox.js';
 import { hasRole, mayOpen, probe, readRole } from './role.js';
 import { currentLogin, renewToken, resumeSession, signOut } from './session.js';
-import { failure, head, showDialog } from './ui.js';
+import { change, failure, head, showDialog } from './ui.js';
 import { startUnfinished, unfinished } from './unfinished.js';
 import * as map from './pages/map.js';
 import * as search from './pages/search.js';
@@ -182,11 +182,22 @@ function frame(section) {
                       exp && !currentLogin()
                           ? h('p', { class: 'faint' }, `until ${time(exp * 1_000)}`)
                           : null,
-                      h('button', { type: 'button', onclick: signOut }, 'Sign out'),
+                      h('button', { type: 'button', onclick: askToSignOut }, 'Sign out'),
                   ),
               )
             : null,
     );
+}
+
+function askToSignOut() {
+    if (!unconfirmed().length) return signOut();
+    const text = 'The bookings in the banner are then no longer sent, and nobody sees them.';
+    return change({ title: 'Sign out?', text, button: 'Sign out', danger: true, run: signOut });
+}
+
+/** Takes the call with which the console was opened. It is kept for one user, so they must be known. */
+function noteFirstCall() {
+    if (hasRole('dispatcher') && noteCall(location.hash)) history.replaceState(null, '', '#/desk');
 }
 
 /** The token that requests wait for. @type {Promise<void> | null} */
@@ -215,6 +226,7 @@ function signIn(why) {
                 await check(input.value.trim());
                 dialog.remove();
                 signingIn = null;
+                noteFirstCall();
                 if (!mayOpen(location.hash.split(/[/?]/)[1] || 'map')) location.hash = `#/${home()}`;
                 frame(
                     document.querySelector('.tabs [aria-current]')?.getAttribute('href')?.slice(2) || 'map',
@@ -390,7 +402,7 @@ if (held) await readRole(held).catch(() => {});
 else if (config.tokens) void signIn('');
 if (held || !config.tokens) await Promise.all([readCountry(), readLabels()]);
 if (await isFirstDay().catch(() => false)) history.replaceState(null, '', '#/settings');
-if (hasRole('dispatcher') && noteCall(location.hash)) history.replaceState(null, '', '#/desk');
+if (token() || !config.tokens) noteFirstCall();
 startUnfinished();
 void route();
 void nameCluster().catch(() => {});

@@ -8,7 +8,7 @@ import { tabValue } from '../tab-store.js';
 
 /**
  * The booking that the form changes. `before` is the first input, without stops and destination.
- * @typedef {{ booking: Booking, trip: Trip | null, before?: string }} Edited
+ * @typedef {{ booking: Booking, trip: Trip | null, before?: string, isChanged?: boolean }} Edited
  */
 /**
  * All input of the form. `texts` has what was typed for places that are not chosen yet.
@@ -45,15 +45,42 @@ export function keepDraft(start) {
     stored.save();
 }
 
-/** Puts a draft into the form. A new booking that is half typed returns afterwards. @param {Start} start */
+/**
+ * Deletes a draft that is being sent, also if another one has pushed it aside.
+ * @param {Start | null} start
+ */
+export function dropDraft(start) {
+    const { value } = stored;
+    if (value.current === start) value.current = null;
+    value.aside = value.aside.filter((other) => other !== start);
+    stored.save();
+}
+
+/** Makes room for a draft that was refused, which the form still has. @param {Start | null} refused */
+export function setAside(refused) {
+    dropDraft(refused);
+    const { current, aside } = stored.value;
+    if (current) aside.push(current);
+    keepDraft(null);
+}
+
+/**
+ * Puts a draft into the form. What was there returns afterwards, unless it is an edit of the same booking, or
+ * one in which nothing has changed.
+ * @param {Start} start
+ */
 export function openDraft(start) {
     const { current, aside } = stored.value;
-    if (current && !current.edited) aside.push(current);
+    const { edited } = current ?? {};
+    const isOutdated = edited && edited.booking.booking_id === start.edited?.booking.booking_id;
+    if (current && !isOutdated && (!edited || edited.isChanged)) aside.push(current);
     stored.value.current = start;
     save('open');
 }
 
-/** Returns what the form has next: a draft that was pushed aside, or else the caller who has waited longest. */
+/**
+ * Returns what the form has next: a draft that was pushed aside, or else the caller who has waited longest.
+ */
 export function nextDraft() {
     const { aside, calls } = stored.value;
     const draft = { places: [null, null], values: {} };

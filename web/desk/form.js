@@ -21,7 +21,16 @@ import { momentsOf } from '../zones.js';
 import { Caller } from './caller.js';
 import { laterOf, restOfSeries } from './diary.js';
 import { copyOf, detailsOf, LATER_MAX, Mistake, OUT_OF_RANGE, repeated, rideOf, timesOf } from './draft.js';
-import { currentDraft, drafts, draftsAside, keepDraft, nextDraft, waitingCalls } from './drafts.js';
+import {
+    currentDraft,
+    drafts,
+    draftsAside,
+    dropDraft,
+    keepDraft,
+    nextDraft,
+    setAside,
+    waitingCalls,
+} from './drafts.js';
 import { addressOf } from './jobs.js';
 import { paymentMethods, priceOf } from './quote.js';
 import { movedSteps, seriesSteps, step } from './steps.js';
@@ -136,6 +145,7 @@ export class BookingForm {
         this.#fields.addEventListener('input', ({ target }) => {
             if (target === this.#control('payment')) this.#payment = this.#control('payment').value;
             if (target === this.#caller.input) this.#riderId = undefined;
+            if (this.#edited) this.#edited.isChanged = true;
             show(this.#result);
             this.#changed();
         });
@@ -475,7 +485,7 @@ export class BookingForm {
     }
 
     async #send() {
-        const focused = document.activeElement;
+        const [focused, draft] = [document.activeElement, currentDraft()];
         this.#isSending = true;
         show(this.#result);
         this.#draw();
@@ -484,10 +494,15 @@ export class BookingForm {
         try {
             order = await this.#order();
             // The desk may have been opened anew meanwhile, and shows this draft again.
-            if (!this.#visit.aborted || !document.querySelector('form.booking')) await this.#deliver(order);
+            if (this.#visit.aborted && document.querySelector('form.booking')) return;
+            dropDraft(draft);
+            await this.#deliver(order);
         } catch (error) {
+            // A draft that was opened meanwhile comes after this one.
+            if (currentDraft() !== draft) setAside(draft);
             const said = await this.#afterRefusal(error, order);
             this.#isSending = false;
+
             this.#changed();
             show(this.#result, h('p', { class: 'bad' }, icon('warning'), said));
             const next = error instanceof Mistake ? this.#control(error.field) : focused;
@@ -498,7 +513,6 @@ export class BookingForm {
     /** Hands an order to the outbox, and goes on to the next booking. @param {Order} order */
     async #deliver(order) {
         const [edited, caller] = [this.#edited, this.#caller.rider?.name];
-        keepDraft(null);
         const response = await submit(order, this.#visit);
         this.#isSending = false;
         if (this.#visit.aborted) return;
@@ -533,10 +547,13 @@ export class BookingForm {
         const { steps = [], done = 0 } = order ?? {};
         const { when } = steps[done] ?? {};
         if (done && when) this.#control('when').value = when;
-        if (done && this.#edited) void this.#offerSeries(this.#edited);
-        const how = this.#edited ? 'changed' : 'booked';
+        if (done && this.#edited) {
+            this.#isSending = false;
+            this.next();
+            return `Only ${done} of ${steps.length} rides have moved, without an SMS. Move the others, and call the passenger. ${adviceFor(error)}`;
+        }
         const part = done
-            ? ` ${done} of ${steps.length} rides are ${how}, without an SMS. The form now has the others.`
+            ? ` ${done} of ${steps.length} rides are booked, without an SMS. The form now has the others.`
             : '';
         return (isConflict(error) ? await this.#takeOtherChange().catch(adviceFor) : adviceFor(error)) + part;
     }
@@ -548,11 +565,18 @@ export class BookingForm {
         const valuesOf = (/** @type {Booking} */ booking) => copyOf(booking, 0).values;
         const [{ places, values: own }, theirs] = [this.#input().draft, valuesOf(newer)];
         const { values, taken, clashes } = merge(valuesOf(edited.booking), own, theirs);
+        const placesOf = (/** @type {Booking} */ booking) => copyOf(booking, 0).places;
+        const isSame = (/** @type {Draft['places']} */ a, /** @type {Draft['places']} */ b) =>
+            String(a.map((it) => [it?.lat, it?.lng])) === String(b.map((it) => [it?.lat, it?.lng]));
+        const hasNewWay = !isSame(placesOf(edited.booking), placesOf(newer));
+        const takesWay = hasNewWay && isSame(placesOf(edited.booking), places);
         edited.booking = newer;
-        this.#fill({ places, values });
+        this.#fill({ places: takesWay ? placesOf(newer) : places, values });
         const label = (/** @type {string} */ name) => this.#control(name).previousElementSibling?.textContent;
         return [
             'Not saved yet, because another change came first.',
+            hasNewWay &&
+                `The ride has a new route, which ${takesWay ? 'the form now has' : 'yours replaces'}.`,
             taken.length > 0 && `The form now has it: ${taken.map(label).join(', ')}.`,
             ...clashes.map((name) => `${label(name)} was saved as “${theirs[name]}”, and yours replaces it.`),
             'Check it, and save again.',
@@ -663,10 +687,10 @@ export class BookingForm {
         const { booking } = this.#edited;
         const rest = this.#movesRest.checked && times[0] ? await restOfSeries(booking) : [];
         const path = url('/v1/bookings/{id}/replace', { id: booking.booking_id });
+        // If this ride is refused, no other has moved. The last one sends the SMS about all.
         return [
+            step(path, { ...body, confirm_rides: rest.length ? 0 : 1 }, ifMatch(booking)),
             ...movedSteps(rest, pickup_at_ms ?? 0, this.#desk.now()),
-            // The last ride sends the SMS about all.
-            step(path, { ...body, confirm_rides: rest.length + 1 }, ifMatch(booking)),
         ];
     }
 
