@@ -9,7 +9,10 @@
  */
 
 const SVG = 'http://www.w3.org/2000/svg';
-/** The names of each element's handlers, which `show` copies to the one that stays. @type {WeakMap<Element, string[]>} */
+/**
+ * The names of each element's handlers, which `show` copies to the one that stays.
+ * @type {WeakMap<Element, string[]>}
+ */
 const handlers = new WeakMap();
 
 /** @param {Element} element @param {(Attributes | Child)[]} contents */

@@ -23,7 +23,10 @@ export let country = null;
 /** @param {Country | null | undefined} next */
 export const setCountry = (next) => void (country = next ?? null);
 
-/** The time zone of the console's city. Until it is known, times are the browser's. @type {string | undefined} */
+/**
+ * The time zone of the console's city. Until it is known, times are the browser's.
+ * @type {string | undefined}
+ */
 let cityZone;
 
 /** @param {string | undefined} zone */

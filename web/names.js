@@ -70,7 +70,10 @@ export const zoneOf = (city) => zones.get(String(city));
 /** The key under which the browser keeps the city that was last open at the desk. */
 export const DESK_CITY = 'hansom.city';
 
-/** Lets the console use the units, clock, dates and time zone of the desk's city. A failure leaves them as they are. */
+/**
+ * Lets the console use the units, clock, dates and time zone of the desk's city. A failure leaves them as
+ * they are.
+ */
 export async function readCountry() {
     const path = url('/v1/city', { city_id: Number(localStorage.getItem(DESK_CITY)) || null });
     const city = await get(path, { retry_timeout_ms: 0, response_timeout_ms: 2_000 }).catch(() => null);

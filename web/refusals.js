@@ -33,7 +33,10 @@ export function explained(detail) {
     return `${LABELS[field] ?? sentence(words(field.replace(/_(minor|ms|s|bp|id)$/, '')))}: ${rule}`;
 }
 
-/** Leaves out the clauses that name a request, and writes the names in the others as words. @param {string} text */
+/**
+ * Leaves out the clauses that name a request, and writes the names in the others as words.
+ * @param {string} text
+ */
 function plain(text) {
     if (/^the role \w+ may not /i.test(text)) return 'your role may not do this.';
     const clauses = text.split(/(?<=[.;]) /).filter((clause) => !clause.includes('/v1/'));

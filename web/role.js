@@ -37,7 +37,10 @@ export const hasRole = (...roles) => role() === 'operator' || roles.includes(rol
 export const probe = (path, token) =>
     fetch(String(path), { headers: { Authorization: `Bearer ${token}` }, cache: 'no-store' });
 
-/** Finds the role of a token. Returns false, and changes nothing, if it is none of staff. @param {string} token */
+/**
+ * Finds the role of a token. Returns false, and changes nothing, if it is none of staff.
+ * @param {string} token
+ */
 export async function readRole(token) {
     const ifClosed = async (/** @type {[string, Url]} */ [page, path]) =>
         (await probe(path, token)).status === 403 ? [page] : [];

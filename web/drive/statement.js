@@ -29,7 +29,7 @@ const KINDS = {
 };
 
 /** The entries that change what rides have earned, after their end. */
-const EARNINGS = ['TIP', 'RAISE', 'LATE_RIDE', 'REDUCTION', 'WITHHOLD', 'REVERSAL'];
+const EARNINGS = ['TIP', 'RAISE', 'LATE_RIDE', 'REDUCTION', 'WITHHOLD'];
 
 /** @param {Statement['balances'][number]} balance */
 function balanceView({ balance_minor, held_minor, currency }) {

@@ -39,8 +39,8 @@ const KINDS = {
 };
 
 /**
- * Returns the rows for the rides that others have booked for a passenger: the open ones by name or number, and
- * the last ones by a whole number.
+ * Returns the rows for the rides that others have booked for a passenger: the open ones by name or number,
+ * and the last ones by a whole number.
  * @param {string} text
  * @param {AbortSignal} signal
  */

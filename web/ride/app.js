@@ -106,7 +106,10 @@ function homeScreen() {
 }
 
 function screen() {
-    if (draft && (!journey || draft.change || draft.replaces))
+    const isChanging = journey && draft?.replaces === journey.booking.booking_id;
+    const isTooLate = isChanging && journey?.booking.status !== 'SCHEDULED';
+    if (isTooLate) queueMicrotask(() => void setDraft(null));
+    if (draft && (!journey || draft.change || (isChanging && !isTooLate)))
         return draft.step === 'places' ? placesScreen(draft) : pricesScreen(draft);
     return journey ? journeyScreen(journey, caller) : homeScreen();
 }

@@ -158,6 +158,8 @@ function tools(journey) {
             : // The office may have agreed a price, or booked for another person.
               !booking.by_staff &&
                   !booking.passenger &&
+                  !booking.reference &&
+                  typeof booking.agreed_minor !== 'number' &&
                   button([icon('clock'), t('Change')], () =>
                       setDraft({ ...draftOf(booking), replaces: booking.booking_id }),
                   ),
@@ -398,7 +400,7 @@ function draftOf(booking) {
         vehicle_type,
         note: booking.note,
         method: booking.payment_method,
-        pickup_at: at > Date.now() ? local(at, zone) + offsetIfRepeated(at, zone) : '',
+        pickup_at: at > Date.now() ? local(at, zone).replace(' ', 'T') + offsetIfRepeated(at, zone) : '',
         ...(goods
             ? { delivery: goods }
             : { seats, share, capabilities: capabilities.filter((it) => it !== 'shared') }),

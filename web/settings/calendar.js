@@ -11,11 +11,18 @@ const MONTHS = 'January February March April May June July August September Octo
 const TIME = String.raw`(\d\d?)(?:[:.](\d\d))? ?(am|pm)?`;
 const HOURS = new RegExp(String.raw`^([a-z,-]*) ?(?:${TIME}-${TIME})?$`);
 
-/** Returns the place of the name that begins with a word, or -1. @param {string[]} names @param {string} word */
+/**
+ * Returns the place of the name that begins with a word, or -1.
+ * @param {string[]} names
+ * @param {string} word
+ */
 const placeOf = (names, word) =>
     names.findIndex((name) => word.length >= 3 && name.toLowerCase().startsWith(word.toLowerCase()));
 
-/** Reads `Sat, Sun` or `22:00 - 06:00`, and returns `sat,sun 00:00-24:00` or `22:00-06:00`. @param {string} text */
+/**
+ * Reads `Sat, Sun` or `22:00 - 06:00`, and returns `sat,sun 00:00-24:00` or `22:00-06:00`.
+ * @param {string} text
+ */
 export function hoursOf(text) {
     const wrong = new Invalid('Write hours such as 22:00-06:00, days such as Sat, Sun, or both.');
     const tight = text
@@ -36,7 +43,10 @@ export function hoursOf(text) {
     return `${days} ${span[0] ? `${clock(span.slice(0, 3))}-${clock(span.slice(3))}` : '00:00-24:00'}`.trim();
 }
 
-/** Reads `24 Dec`, `March 28 2027` or `2027-03-28`. Digits alone could have either order. @param {string} text */
+/**
+ * Reads `24 Dec`, `March 28 2027` or `2027-03-28`. Digits alone could have either order.
+ * @param {string} text
+ */
 export function dateOf(text) {
     if (/^\d{4}-\d\d-\d\d$/.test(text)) return text;
     const [, before, day = '', after, year] =

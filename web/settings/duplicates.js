@@ -1,5 +1,5 @@
-// Asks before a driver is saved with the phone or the car of another one. Two drivers can share a car, so it is
-// a question and no refusal.
+// Asks before a driver is saved with the phone or the car of another one. Two drivers can share a car, so it
+// is a question and no refusal.
 
 /** @import { Driver } from '../dev/types' */
 

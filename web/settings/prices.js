@@ -101,15 +101,22 @@ export function withPrices(rules, old, prices) {
     const isKept = (/** @type {Rule} */ rule) => old.some(({ where }) => idOf(where) === idOf(rule.where));
     if (fresh.some((rule) => isTaken(rule) && !isKept(rule)))
         throw new Invalid('These rides have a price already. Change that one instead.');
+    // Only tariffs can be put in order by hand.
+    const moves = (/** @type {Rule} */ rule, /** @type {number} */ n) =>
+        !old[n] || (isFixed(rule) && conditions(rule) !== conditions(old[n]));
+    const placed = fresh.filter(moves);
     const all = rules.flatMap((rule) => {
         if (!old.includes(rule)) return [rule];
         const price = fresh[old.indexOf(rule)];
         const rest = defined({ ...rule.set, tariff: undefined });
         if (price && idOf(price.where) === idOf(rule.where))
             return [{ ...rule, set: { ...rest, ...price.set } }];
-        return [...(same(rest, {}) ? [] : [{ ...rule, set: rest }]), ...(price ? [price] : [])];
+        return [
+            ...(same(rest, {}) ? [] : [{ ...rule, set: rest }]),
+            ...(price && !placed.includes(price) ? [price] : []),
+        ];
     });
-    for (const rule of fresh.slice(old.length)) {
+    for (const rule of placed) {
         const next = all.findIndex((other) => rivals(rule, other) && conditions(other) > conditions(rule));
         all.splice(next < 0 ? all.length : next, 0, rule);
     }
