@@ -180,6 +180,9 @@ impl Reading {
         let mut point = end.point;
         if let Some((point, destination)) = point.as_mut().zip(trip.dropoff()) {
             *point = unseen::correct_end(&mut meter, *point, destination.point);
+            if unseen::has_caught_up(&meter, *point, destination.point) {
+                meter::drop_doubt(&mut meter, setup);
+            }
         }
         meter::close(&mut meter, end.at, point, setup);
         let has_run_on = end.is_late && meter.anchor.is_some_and(|fix| fix.recorded_at > end.at);

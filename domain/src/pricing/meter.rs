@@ -114,6 +114,12 @@ pub(super) fn close(meter: &mut Meter, at: WallMs, point: Option<Point>, setup: 
     meter.gaps_ms += gap_ms(meter.anchor.map_or(setup.started_at, |it| it.recorded_at), at);
 }
 
+/// Lets the next fix count, however far it is from the trail.
+pub(super) fn drop_doubt(meter: &mut Meter, setup: Setup) {
+    settle_pending(meter, setup);
+    meter.previous = None;
+}
+
 /// Returns the distance so far, in millimetres.
 pub fn so_far(meter: &Meter, setup: Setup) -> u64 {
     let mut meter = meter.clone();

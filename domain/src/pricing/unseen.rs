@@ -96,6 +96,16 @@ pub(super) fn correct_end(meter: &mut Meter, end: Point, destination: Point) -> 
     unshifted
 }
 
+/// Returns true if a phone has jumped to the destination and stayed there until the `end`. The meter
+/// has doubted that jump, and skipped each repeat of its place.
+pub(super) fn has_caught_up(meter: &Meter, end: Point, destination: Point) -> bool {
+    let is_at_end = |point: Point| distance_mm(point, end) < LEG_MIN_MM;
+    meter.unseen.is_some()
+        && is_at_end(destination)
+        && meter.previous.is_some_and(|it| is_at_end(it.point))
+        && meter.pending.is_some_and(|it| !is_at_end(it.point))
+}
+
 /// Restores the reading from before the open excursion.
 fn turn_back(meter: &mut Meter) {
     let Some(unseen) = &mut meter.unseen else { return };

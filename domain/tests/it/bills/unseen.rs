@@ -97,6 +97,23 @@ fn a_ride_that_ends_elsewhere_after_a_jump_keeps_its_way() {
 }
 
 #[test]
+fn a_phone_that_catches_up_at_the_destination_is_believed() {
+    for repeats in [1, 15] {
+        let billed = billed_m(|world| {
+            world.start();
+            drive_displaced(world, 2_400, 0.0);
+            world.car_m = 3_000;
+            for _ in 0..repeats {
+                world.skip(2);
+                world.locate(north(3_000));
+            }
+        });
+        assert_eq!(billed[0], 2_400);
+        assert!((3_000..=3_200).contains(&billed[1]), "{repeats} repeats: {billed:?}");
+    }
+}
+
+#[test]
 fn a_round_trip_through_a_tunnel_is_no_excursion() {
     let billed = billed_m(|world| {
         world.start();
