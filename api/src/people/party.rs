@@ -46,8 +46,8 @@ pub struct NewRider {
     /// True if the rider wants a ride without conversation. The driver of a trip sees it.
     #[serde(default)]
     pub quiet_ride: bool,
-    /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`,
-    /// and gets no strikes. Only operators set it.
+    /// True for a business, such as a hotel. It may have 50 rides under way and 50 for later, may
+    /// pay by `ACCOUNT`, and gets no strikes. Only operators set it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub account: bool,
 }
@@ -78,8 +78,8 @@ pub struct RiderChanges {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0, maximum = 9)]
     pub tier: Option<u8>,
-    /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`,
-    /// and gets no strikes. Only operators set it.
+    /// True for a business, such as a hotel. It may have 50 rides under way and 50 for later, may
+    /// pay by `ACCOUNT`, and gets no strikes. Only operators set it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub account: Option<bool>,
     /// The rider's own daily allowance in minor units, in place of the tariff's. Only operators set
@@ -175,8 +175,8 @@ pub struct Rider {
     /// What the rider has in their wallet, for each currency in use.
     #[serde(default)]
     pub balances: Vec<crate::WalletBalance>,
-    /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`,
-    /// and gets no strikes. Only operators set it.
+    /// True for a business, such as a hotel. It may have 50 rides under way and 50 for later, may
+    /// pay by `ACCOUNT`, and gets no strikes. Only operators set it.
     #[serde(default)]
     pub account: bool,
 }

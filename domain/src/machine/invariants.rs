@@ -155,7 +155,7 @@ impl Machine {
             let known: BTreeSet<PaymentId> =
                 rider.unpaid.iter().map(|unpaid| unpaid.payment).collect();
             assert_eq!(unpaid, known, "{} has other debts", rider.id);
-            assert!(unpaid.len() <= UNPAID_MAX, "{} has too many debts", rider.id);
+            assert!(unpaid.len() <= 2 * UNPAID_MAX, "{} has too many debts", rider.id);
         }
     }
 }

@@ -85,7 +85,7 @@ impl Machine {
             Booking { card: rider.card.clone(), ..Booking::new(id, rider_id, details, terms, at) };
         schedule::wait_or_open(&mut booking, at);
         street::check_hail(&booking, rider.bookings().filter_map(|id| self.bookings.get(&id)))?;
-        rider::check_admission(&rider, &booking, at)?;
+        rider::check_admission(&rider, &booking, &self.waiting_bookings(rider_id, effects.rules), at)?;
         rider::check_money(&rider, &booking, payment, at)?;
         rider::add_unchecked(&mut rider, &booking);
         self.store_rider(rider, effects);
@@ -106,6 +106,8 @@ impl Machine {
         draft: Result<Box<BookingDraft>, Code>,
         effects: &mut Effects,
     ) -> Outcome {
+        let rider = self.bookings.get(&id).ok_or(Code::BookingNotFound)?.rider;
+        let later = self.waiting_bookings(rider, effects.rules);
         let old = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
         if old.state.is_over() {
             return Err(Code::BookingEnded);
@@ -137,7 +139,7 @@ impl Machine {
         schedule::wait_or_open(&mut next, at);
         let mut without_old = rider.clone();
         rider::finish(&mut without_old, id);
-        rider::check_admission(&without_old, &next, at)?;
+        rider::check_admission(&without_old, &next, &later, at)?;
         // The old booking's payment method was already accepted, so staff need not find a new one.
         // A rider could turn a short ride into one that their wallet does not cover.
         if next.method != old.method || !is_by_staff {
@@ -233,6 +235,16 @@ impl Machine {
             effects.emit(Key::Rider(rider.id), [EventKind::Registered]);
         }
         self.riders.insert(rider.id, rider);
+    }
+
+    /// Returns the bookings of a rider whose search has not begun, as [`rider::check_admission`]
+    /// needs them.
+    fn waiting_bookings(&self, rider: RiderId, rules: Rules) -> Vec<BookingId> {
+        if !rules.keeps_room_for_rides_now {
+            return Vec::new();
+        }
+        let waiting = self.bookings_of(rider).filter(|it| it.state == BookingState::Scheduled);
+        waiting.map(|it| it.id).collect()
     }
 
     /// Returns a rider's active ride, unless a dispatcher has booked it.
@@ -541,6 +553,7 @@ impl Machine {
         let mut events = Vec::new();
         let mut next = desk::search_again(&mut old, replacement, attempts, at, &mut events)?;
         keep_wallet(&mut next, &old, effects.rules);
+        let later = self.waiting_bookings(next.rider, effects.rules);
         // A missing rider means that the booking came from the archive, which loads no rider. It is
         // then too late to search again.
         let rider = self.riders.edit(&next.rider).ok_or(Code::BookingEnded)?;
@@ -550,7 +563,7 @@ impl Machine {
             if rider.active.is_some() && rider::is_exclusive(rider, &old) {
                 return Err(Code::RiderBusy);
             }
-            rider::check_admission(rider, &next, at)?;
+            rider::check_admission(rider, &next, &later, at)?;
         }
         rider::finish(rider, id);
         rider::add_unchecked(rider, &next);

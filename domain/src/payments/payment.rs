@@ -464,9 +464,14 @@ pub fn has_too_many_waiting(rider: &Rider) -> bool {
         >= WAITING_BILLS_MAX
 }
 
-/// Refuses a booking that could leave the rider with more than [`UNPAID_MAX`] unpaid payments.
+/// Refuses a payment that could leave the rider with more than [`UNPAID_MAX`] unpaid ones.
 pub fn check_unpaid_limit(rider: &Rider) -> Result<(), Code> {
-    if rider.unpaid.len() + rider.bookings().count() < UNPAID_MAX {
+    check_room_for_bills(rider, rider.bookings().count())
+}
+
+/// Like [`check_unpaid_limit`], if only so many of the rider's bookings count.
+pub(crate) fn check_room_for_bills(rider: &Rider, bookings: usize) -> Result<(), Code> {
+    if rider.unpaid.len() + bookings < UNPAID_MAX {
         return Ok(());
     }
     Err(if has_too_many_waiting(rider) { Code::BillsWaiting } else { Code::PaymentDue })

@@ -83,6 +83,8 @@ pub(crate) struct Rules {
     pub(crate) bills_late_rides: bool,
     /// A notice period begins when the payer is told, instead of at the end of the ride.
     pub(crate) waits_until_told: bool,
+    /// Only rides under way count against the limit for a ride for now, instead of all bookings.
+    pub(crate) keeps_room_for_rides_now: bool,
 }
 
 impl Rules {
@@ -119,6 +121,7 @@ impl Rules {
             fills_in_by_road: level >= Level::FOURTH,
             bills_late_rides: level >= Level::FOURTH,
             waits_until_told: level >= Level::FOURTH,
+            keeps_room_for_rides_now: level >= Level::FOURTH,
         }
     }
 }

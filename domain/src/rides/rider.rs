@@ -87,7 +87,7 @@ pub fn can_book(rider: &Rider, terms: PaymentTerms, now: WallMs) -> Result<(), C
     if rider.active.is_some() {
         return Err(Code::RiderBusy);
     }
-    payment::check_unpaid_limit(rider)?;
+    payment::check_room_for_bills(rider, 0)?;
     check_credit(rider, BookingOrigin::App, terms, now)
 }
 
@@ -108,12 +108,18 @@ fn check_not_banned(rider: &Rider, now: WallMs) -> Result<(), Code> {
 }
 
 /// Checks that a rider is not banned, and that their record has room for a further booking of this
-/// kind.
-pub fn check_admission(rider: &Rider, booking: &Booking, now: WallMs) -> Result<(), Code> {
+/// kind. `later` of their bookings wait for their time, and take no room from a ride for now.
+pub fn check_admission(
+    rider: &Rider,
+    booking: &Booking,
+    later: &[BookingId],
+    now: WallMs,
+) -> Result<(), Code> {
     if rider.id.is_street() {
         return street::admit(booking, rider.beside.len());
     }
     check_not_banned(rider, now)?;
+    let takes_room = |id: &BookingId| booking.state == BookingState::Scheduled || !later.contains(id);
     let (is_full, refusal) =
         if booking.state == BookingState::Scheduled && !is_concurrent(rider, booking) {
             let max = if booking.is_by_dispatcher() { DESK_SCHEDULED_MAX } else { SCHEDULED_MAX };
@@ -121,9 +127,13 @@ pub fn check_admission(rider: &Rider, booking: &Booking, now: WallMs) -> Result<
         } else if is_exclusive(rider, booking) {
             (rider.active.is_some(), Code::RiderBusy)
         } else {
-            (rider.beside.len() >= DELIVERIES_MAX, Code::TooManyBookings)
+            let beside = rider.beside.iter().copied().filter(takes_room);
+            (beside.count() >= DELIVERIES_MAX, Code::TooManyBookings)
         };
-    if is_full { Err(refusal) } else { payment::check_unpaid_limit(rider) }
+    if is_full {
+        return Err(refusal);
+    }
+    payment::check_room_for_bills(rider, rider.bookings().filter(takes_room).count())
 }
 
 /// Checks that a rider can pay for a new booking.

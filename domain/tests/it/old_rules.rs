@@ -268,3 +268,22 @@ fn a_row_of_the_daybook_has_its_licensing_from_level_4() {
     });
     assert_eq!(has_licensing, [false, true, true]);
 }
+
+#[test]
+fn rides_for_later_leave_room_for_a_ride_for_now() {
+    let refusals = around(Level::FOURTH, |mut partition| {
+        let changes = RiderChanges { account: Some(true), ..RiderChanges::default() };
+        partition.does(Command::ChangeRider { rider: ada(), changes });
+        let next_week = WallMs(10_000 * MINUTE_MS);
+        let later = Some(Schedule { pickup_at: next_week, due_at: Some(next_week) });
+        let mut book = |number, schedule| {
+            let terms = Terms { schedule, ..samples::terms() };
+            partition.apply(samples::create_booking(booking_id(number), ada(), terms)).err()
+        };
+        assert!((1..=50).all(|number| book(number, later).is_none()));
+        let for_now = (51..=101).take_while(|number| book(*number, None).is_none()).count();
+        (for_now, book(102, later))
+    });
+    let is_full = Some(Code::TooManyBookings);
+    assert_eq!(refusals, [(0, is_full), (50, is_full), (50, is_full)]);
+}

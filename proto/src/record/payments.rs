@@ -8,8 +8,8 @@ use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Maximum number of unpaid payments of a rider. Each booking that has not ended counts as one, and
-/// a rider with this many cannot book.
+/// A rider with this many unpaid payments cannot book. Each booking that has not ended counts as
+/// one, except that rides for later never prevent a ride for now. So they can add as many again.
 pub const UNPAID_MAX: usize = 64;
 /// Maximum number of held earnings of a driver: 15 KB, and about two weeks of rides.
 pub const HOLDS_MAX: usize = 256;
