@@ -64,6 +64,7 @@ export function fareRows({ fare, cancellation_fee_minor, tax_bp = 0, currency })
               [taxName(tax_bp), fare.tax_included ? 0 : fare.tax_minor],
               [t('Extras'), fare.extras_minor],
               [t('Tip'), fare.tip_minor],
+              [t('Paid by a sponsor'), -(fare.sponsor_minor ?? 0)],
           ]
         : [[t('Cancellation fee'), cancellation_fee_minor]];
     return lines.flatMap(([name, minor]) => (minor ? [amountRow(name, minor, currency)] : []));

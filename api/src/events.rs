@@ -166,6 +166,9 @@ pub struct BookingCreated {
     /// decided, by the flag's key. At most 8.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub variants: BTreeMap<String, String>,
+    /// Who pays a share of the ride.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sponsor: Option<crate::Sponsor>,
 }
 
 /// The content of `booking.cancelled`.
@@ -386,6 +389,9 @@ pub struct PaymentStepped {
     /// True if the payment is a raise of the trip's bill.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub raise: bool,
+    /// True if the payment is a sponsor's share of the ride, which the rider does not pay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sponsor: bool,
     /// Why the ride was marked for the office, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review_reason: Option<crate::ReviewReason>,

@@ -73,6 +73,7 @@ pub use policy::*;
 pub use positions::*;
 pub use pricing::fee::*;
 pub use pricing::quote::*;
+pub use pricing::sponsor::*;
 pub use pricing::surge::*;
 pub use problem::*;
 pub use regions::*;

@@ -272,6 +272,9 @@ codes! {
     // Needs feature level 4.
     /// The record no longer has the version in `If-Match`. Nothing has changed.
     RecordChanged = 2032, "RECORD_CHANGED", final;
+    // Needs feature level 4.
+    /// The sponsored quote was used, has expired, or is for another ride. Nothing was booked.
+    SponsorExpired = 6031, "SPONSOR_EXPIRED", final;
 }
 
 impl fmt::Display for Code {

@@ -26,6 +26,8 @@ const TIP_FLAG: u128 = 1 << 127;
 const RAISE_SHIFT: u32 = 125;
 /// The bits that mark the payment of a late ride. A tip has no number, so they are free.
 const LATE_RIDE_FLAGS: u128 = TIP_FLAG | 1 << RAISE_SHIFT;
+/// The bits that mark the payment of a sponsor's share.
+const SPONSOR_FLAGS: u128 = TIP_FLAG | 2 << RAISE_SHIFT;
 /// The bits in which the payments of one trip differ.
 const PAYMENT_FLAGS: u128 = TIP_FLAG | (PaymentId::RAISES_MAX as u128) << RAISE_SHIFT;
 const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
@@ -204,6 +206,14 @@ impl PaymentId {
     pub const fn is_late_ride(self) -> bool {
         self.0 & PAYMENT_FLAGS == LATE_RIDE_FLAGS
     }
+    /// Returns the payment of a sponsor's share of a ride.
+    pub const fn of_sponsor(trip: TripId) -> Self {
+        Self(trip.0 | SPONSOR_FLAGS)
+    }
+    /// Returns true for the payment of such a share.
+    pub const fn is_sponsors(self) -> bool {
+        self.0 & PAYMENT_FLAGS == SPONSOR_FLAGS
+    }
     /// Returns the payment of a raise, whose `number` is from 1 to [`Self::RAISES_MAX`].
     pub const fn of_raise(trip: TripId, number: u8) -> Self {
         debug_assert!(matches!(number, 1..=Self::RAISES_MAX));
@@ -217,7 +227,7 @@ impl PaymentId {
     pub const fn is_bill(self) -> bool {
         self.0 & PAYMENT_FLAGS == 0
     }
-    /// Returns all payments that a trip can have, beginning with that of its bill.
+    /// Returns all payments that the rider of a trip can have, beginning with that of its bill.
     pub fn all_of(trip: TripId) -> impl Iterator<Item = Self> {
         let raises = (1..=Self::RAISES_MAX).map(move |number| Self::of_raise(trip, number));
         [Self::of(trip), Self::of_tip(trip), Self::of_late_ride(trip)].into_iter().chain(raises)

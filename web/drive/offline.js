@@ -117,5 +117,8 @@ export function amountDue(trip, steps, trail) {
         (typeof fixed_minor === 'number' ? fixed_minor + roundToStep(trip, waiting) : measured);
     const price = broken_off ? Math.min(set, measured) : set;
     const tip = Math.min(price, trip.tip_minor ?? 0);
-    return extras.reduce((sum, { amount_minor }) => sum + amount_minor, price + tip);
+    const whole = extras.reduce((sum, { amount_minor }) => sum + amount_minor, price);
+    const { share_pct = 0, max_minor } = trip.sponsor ?? {};
+    const share = Math.min(Math.floor((whole * share_pct) / 100), max_minor ?? whole);
+    return tip + (share < whole ? whole - share + (share % (rates?.round_to_minor ?? 1)) : 0);
 }

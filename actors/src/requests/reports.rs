@@ -28,7 +28,9 @@ fn payment_key(line: &Line) -> Option<Key> {
     if line.row.kind == RowKind::Raise {
         return None;
     }
-    let id_of = if line.row.kind == RowKind::Tip {
+    let id_of = if line.row.ride.is_sponsors() {
+        PaymentId::of_sponsor
+    } else if line.row.kind == RowKind::Tip {
         PaymentId::of_tip
     } else if line.row.kind == RowKind::LateRide {
         PaymentId::of_late_ride

@@ -98,12 +98,15 @@ impl Reports {
             let page =
                 self.store.adjustments_of(request, Reach::Between(first, WallMs(u64::MAX))).await?;
             for past in &page {
-                use AdjustmentKind::{Debit, LateRide, Raise, Reduction, Reversal, Tip, Withhold};
+                use AdjustmentKind::{
+                    Debit, LateRide, Raise, Reduction, Reversal, Sponsor, Tip, Withhold,
+                };
                 let Some(trip) = past.trip else { continue };
                 let Adjustment { kind, currency, .. } = past.adjustment;
                 let (_, change) = revisions.entry(trip).or_insert((currency, 0_i64));
                 let is_returned_fee = kind == Debit && past.signature.is_none();
-                if matches!(kind, Reduction | Withhold | Tip | Raise | LateRide) || is_returned_fee
+                if matches!(kind, Reduction | Withhold | Tip | Raise | LateRide | Sponsor)
+                    || is_returned_fee
                 {
                     let (posting, _) = accounts::adjustment_posting(&past.adjustment);
                     *change = change.saturating_add(earnings::owed_by(posting));

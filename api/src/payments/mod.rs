@@ -62,6 +62,9 @@ pub struct Payment {
     /// True for a raise of the trip's bill. It is `WAITING` until its payer accepts it.
     #[serde(default)]
     pub raise: bool,
+    /// True if the payment is a sponsor's share of the ride, which the rider does not pay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sponsor: bool,
     /// Why the office has raised the bill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raise_reason: Option<String>,

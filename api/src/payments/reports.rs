@@ -55,6 +55,8 @@ api_enum! {
         Raise,
         /// The fare of a ride was collected whose trip had been cancelled.
         LateRide,
+        /// A sponsor has paid their share of a ride. The ride's own row has the rider's part.
+        Sponsor,
         /// An unpaid bill was paid in cash. Its ride has the amounts, so this row has only
         /// `cash_minor`.
         CashPayment,
@@ -92,6 +94,9 @@ pub struct DaybookRow {
     /// The rider, who pays.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub rider_id: Option<RiderId>,
+    /// The account that pays this row in place of the rider, as a sponsor.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub sponsor_id: Option<RiderId>,
     /// The driver of the trip.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub driver_id: Option<DriverId>,
@@ -99,7 +104,7 @@ pub struct DaybookRow {
     #[serde(with = "text")]
     pub vehicle_type: VehicleType,
     /// How the rider pays: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `TERMINAL`, or `EXTERNAL` if others
-    /// collect the fare. Absent for `CREDIT` and `DEBIT`.
+    /// collect the fare. The firm's own share is a `PROMOTION`. Absent for `CREDIT` and `DEBIT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_method: Option<String>,
     /// How a bill that was unpaid at first was paid in the end, if that differs: `CARD` or `CASH`.
@@ -194,7 +199,7 @@ api_enum! {
         Day,
         /// The driver. Bookings that never had one are left out.
         Driver,
-        /// The rider. Only rows that are paid by `ACCOUNT` count.
+        /// The rider or sponsor. Only rows that are paid by `ACCOUNT` count.
         Account,
     }
 }
@@ -298,6 +303,8 @@ api_enum! {
         Raise,
         /// The fare of a ride was collected whose trip had been cancelled.
         LateRide,
+        /// A sponsor has paid their share of a ride. The entry `RIDE` has the rider's part.
+        Sponsor,
         /// The driver has got the cash for a bill that was unpaid.
         CashKept,
         /// Another region has billed a cash ride too, so its tax and commission are owed there.

@@ -2,4 +2,5 @@
 
 pub(crate) mod fee;
 pub(crate) mod quote;
+pub(crate) mod sponsor;
 pub(crate) mod surge;

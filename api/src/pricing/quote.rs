@@ -48,6 +48,14 @@ pub struct NewQuote {
     /// True adds the `route` to the response, for a map.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub with_route: bool,
+    /// Who pays a share of the ride. It needs `X-User-ID`, and a token that also has the role
+    /// `accountant`. The prices are then what the rider pays, and they can book one ride with them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sponsor: Option<crate::Sponsor>,
+    /// Your name for what the sponsor grants, such as `first-ride`. Of the quotes with one key, a
+    /// rider can book only one within 15 minutes. By default, each request has a key of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sponsor_key: Option<crate::input::Reference>,
 }
 
 fn one() -> u8 {
@@ -68,6 +76,8 @@ impl NewQuote {
             delivery: None,
             by_staff: false,
             with_route: false,
+            sponsor: None,
+            sponsor_key: None,
         }
     }
 }
@@ -143,6 +153,9 @@ pub struct RideQuote {
     /// True if the price is an estimate of what the taximeter will show.
     #[serde(default)]
     pub taximeter: bool,
+    /// What a sponsor pays beside `expected_minor`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sponsor_minor: Option<u64>,
 }
 
 /// Free cars around a point.

@@ -106,6 +106,10 @@ pub struct NewBooking {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 14_400_000)]
     pub lead_ms: Option<u32>,
+    /// Who pays a share of the ride. It needs a token that also has the role `accountant`. Phones
+    /// book with a sponsored `quote` instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sponsor: Option<crate::Sponsor>,
 }
 
 fn one() -> u8 {
@@ -136,6 +140,7 @@ impl NewBooking {
             call_sign: None,
             lead_ms: None,
             confirm_rides: None,
+            sponsor: None,
         }
     }
 }
@@ -398,6 +403,9 @@ pub struct Booking {
     /// fare.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tip_minor: Option<u32>,
+    /// Who pays a share of the ride. `estimated_fare_minor` includes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sponsor: Option<crate::Sponsor>,
     /// True if staff took the booking for a caller.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_staff: bool,

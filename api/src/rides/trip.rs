@@ -409,6 +409,9 @@ pub struct Trip {
     /// The tip that the rider has promised, in minor units.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tip_minor: Option<u32>,
+    /// Who pays a share of the ride. `estimated_fare_minor` and `fixed_minor` include it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sponsor: Option<crate::Sponsor>,
     /// The extras on the bill.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extras: Vec<Extra>,
@@ -501,7 +504,10 @@ pub struct Fare {
     /// The tip. It carries no tax.
     #[serde(default)]
     pub tip_minor: u64,
-    /// The amount that the rider pays: subtotal, tax, extras and tip.
+    /// What a sponsor pays. This line is subtracted.
+    #[serde(default)]
+    pub sponsor_minor: u64,
+    /// The amount that the rider pays: subtotal, tax, extras and tip, less `sponsor_minor`.
     pub total_minor: u64,
     /// The factor on the fare that was fixed when the booking was created.
     pub surge_multiplier: f64,
@@ -608,6 +614,9 @@ pub struct Receipt {
     /// both shares fall with it, while `fare` stays as billed.
     #[serde(default)]
     pub settled_minor: Option<u64>,
+    /// The payment of a sponsor's share. Staff refund it like any other.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub sponsor_payment_id: Option<PaymentId>,
     /// The tip that was added after the ride, or `null`. No other amount includes it. Drivers see
     /// it once it is paid.
     #[serde(default)]

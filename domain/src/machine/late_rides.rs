@@ -78,7 +78,7 @@ impl Machine {
         if was_over {
             self.report_late_cash(stamp.at, &ride, effects);
         } else if ride.state == TripState::Completed {
-            self.open_late_payment(stamp.at, &ride, effects);
+            self.bill_late_ride(stamp.at, &ride, effects);
         }
         Ok(())
     }
@@ -95,8 +95,14 @@ impl Machine {
             ride.review = Some(ReviewReason::Unproven);
             late_ride::store(trip, ride.clone());
             self.note_unbilled_ride(at, id);
-            self.open_late_payment(at, &ride, effects);
+            self.bill_late_ride(at, &ride, effects);
         }
+    }
+
+    /// Opens the payments of a late ride that has ended. The office decides about a sponsor's share.
+    fn bill_late_ride(&mut self, at: WallMs, ride: &Trip, effects: &mut Effects) {
+        self.open_late_payment(at, ride, effects);
+        self.open_sponsors_payment(at, ride, PaymentState::Waiting(Wait::Office), effects);
     }
 
     /// Opens the payment of a late ride that has ended, unless others collect its fare.
@@ -115,6 +121,7 @@ impl Machine {
             | Collection::Wallet
             | Collection::InCar { .. }
             | Collection::Account
+            | Collection::Promotion
             | Collection::External) => other,
         };
         let card = booking.card.as_ref().or(rider.card.as_ref());

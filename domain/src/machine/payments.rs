@@ -136,6 +136,21 @@ impl Machine {
         }
     }
 
+    /// Opens the payment of a sponsor's share, if a ride that has just ended has one.
+    pub(super) fn open_sponsors_payment(
+        &mut self,
+        at: WallMs,
+        ride: &Trip,
+        state: PaymentState,
+        effects: &mut Effects,
+    ) {
+        let Some(booking) = self.bookings.get(&ride.booking) else { return };
+        let Some(mut payment) = payment::open_sponsors(ride, booking, state, at) else { return };
+        self.share_bill(ride, &payment);
+        self.await_region(&mut payment);
+        self.store_payment(&payment, Some(CashReceiver::Office), effects);
+    }
+
     /// Opens the payment of a tip after the ride.
     pub(super) fn add_tip(
         &mut self,
@@ -355,7 +370,7 @@ impl Machine {
         if is_cash && effects.rules.lists_all_money {
             row.late_cash = Some((receiver, accounts::signed(total_minor)));
         }
-        // Nobody owed a tip, a raise or a late ride, so it enters the books only now.
+        // Only the bill of a trip was owed, so any other payment enters the books now.
         if !id.is_bill() {
             let (before, after) = (Price::default(), Price::of_payment(payment));
             let change = bill::change(before, after, Account::Receivable, Account::Transfers);
@@ -363,6 +378,7 @@ impl Machine {
             row.kind = match id {
                 _ if id.is_tip() => RowKind::Tip,
                 _ if id.is_late_ride() => RowKind::LateRide,
+                _ if id.is_sponsors() => RowKind::Sponsor,
                 _ => RowKind::Raise,
             };
             row.amounts.tip_minor = if id.is_tip() { row.amounts.total_minor } else { 0 };

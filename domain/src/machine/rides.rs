@@ -4,7 +4,7 @@
 use super::{Effects, Machine};
 use crate::people::profile;
 use crate::pricing::collect::Action;
-use crate::pricing::{fare, unseen};
+use crate::pricing::{fare, sponsor, unseen};
 use crate::replay::Rules;
 use crate::rides::booking::promise;
 use crate::rides::booking::{self, desk, schedule, transfer};
@@ -16,7 +16,7 @@ use proto::record::command::{
     BookingChanges, CarLocation, Entity, Outcome, RiderChanges, TripRules, TripStep,
 };
 use proto::record::events::event::EventKind;
-use proto::record::payments::{Method, PaymentTerms};
+use proto::record::payments::{Method, PaymentState, PaymentTerms};
 use proto::record::people::party::Party;
 use proto::record::rides::booking::BookingDraft;
 use proto::record::rides::trail::{LivePosition, TrailPiece};
@@ -79,14 +79,22 @@ impl Machine {
         }
         let mut rider = self.rider_or_street(rider_id)?;
         let BookingDraft { details, terms } = *draft?;
-        let payment = terms.payment;
+        let (payment, voucher) = (terms.payment, terms.voucher);
         let confirm_rides = details.confirm_rides;
         let mut booking =
             Booking { card: rider.card.clone(), ..Booking::new(id, rider_id, details, terms, at) };
         schedule::wait_or_open(&mut booking, at);
         street::check_hail(&booking, rider.bookings().filter_map(|id| self.bookings.get(&id)))?;
-        rider::check_admission(&rider, &booking, &self.waiting_bookings(rider_id, effects.rules), at)?;
+        rider::check_admission(
+            &rider,
+            &booking,
+            &self.waiting_bookings(rider_id, effects.rules),
+            at,
+        )?;
         rider::check_money(&rider, &booking, payment, at)?;
+        if let Some(voucher) = voucher {
+            sponsor::redeem(&mut rider, voucher, at)?;
+        }
         rider::add_unchecked(&mut rider, &booking);
         self.store_rider(rider, effects);
         self.add_booking(booking.clone(), effects);
@@ -126,7 +134,7 @@ impl Machine {
         if !is_by_staff && trip.is_some() {
             return Err(Code::BookingAssigned);
         }
-        let payment = terms.payment;
+        let (payment, voucher) = (terms.payment, terms.voucher);
         let confirm_rides = details.confirm_rides;
         let mut next = Booking::new(replacement, rider.id, details, terms, at);
         next.card.clone_from(&rider.card);
@@ -145,6 +153,9 @@ impl Machine {
         if next.method != old.method || !is_by_staff {
             let with_inherited_tip = PaymentTerms { reserve_minor: next.reserve_minor, ..payment };
             rider::check_money(&without_old, &next, with_inherited_tip, at)?;
+        }
+        if let Some(voucher) = voucher {
+            sponsor::redeem(rider, voucher, at)?;
         }
 
         // Set this before the old booking ends, so that reports do not count it as a cancellation.
@@ -420,6 +431,9 @@ impl Machine {
         let trip = self.trips[&id].clone();
         if let Some(action) = action {
             self.open_payment(at, &trip, action, effects);
+        }
+        if ended {
+            self.open_sponsors_payment(at, &trip, PaymentState::Paid, effects);
         }
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
         if !ended && !is_rerouted && !self.bookings.get(&trip.booking).is_some_and(has_pending) {

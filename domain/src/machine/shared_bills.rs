@@ -28,6 +28,11 @@ use proto::record::pricing::fare::Breakdown;
 use proto::record::{Payment, Trip, TripState};
 use proto::{Code, PaymentId, RegionId, WallMs};
 
+/// Returns true for a payment that needs no provider once it no longer waits for a region.
+fn is_paid_at_once(payment: &Payment) -> bool {
+    payment.collection == Collection::Wallet || payment.id.is_sponsors()
+}
+
 impl Machine {
     /// Returns the bills for which the leader must call another region.
     pub fn bills_for_other_regions(&self) -> Vec<SharedBill> {
@@ -50,12 +55,11 @@ impl Machine {
         }
     }
 
-    /// Keeps a card from paying a bill that may yet be reversed, and the wallet here from paying
-    /// any shared bill.
+    /// Keeps a card or a sponsor from paying a bill that may yet be reversed, and the wallet here
+    /// from paying any shared bill.
     pub(super) fn await_region(&self, payment: &mut Payment) {
         let Some(shared) = self.shared_bills.get(&payment.id) else { return };
-        let is_debited =
-            payment.collection == Collection::Wallet && payment.state == PaymentState::Paid;
+        let is_debited = is_paid_at_once(payment) && payment.state == PaymentState::Paid;
         if is_debited || payment.state == PaymentState::Processing && !shared.is_confirmed {
             (payment.state, payment.settled_at) = (PaymentState::AwaitsRegion, None);
         }
@@ -107,8 +111,11 @@ impl Machine {
         if payment.state == PaymentState::Paid && !is_in_car {
             self.send_earning(&payment);
         } else if payment.state == PaymentState::AwaitsRegion && is_wallet_here {
-            let is_wallet = payment.collection == Collection::Wallet;
-            let state = if is_wallet { PaymentState::Paid } else { PaymentState::Processing };
+            let state = if is_paid_at_once(&payment) {
+                PaymentState::Paid
+            } else {
+                PaymentState::Processing
+            };
             self.end_wait_for_region(at, payment, state, effects);
         }
         Ok(Entity::Nothing)
@@ -122,6 +129,12 @@ impl Machine {
         billed_in: Option<RegionId>,
         effects: &mut Effects,
     ) {
+        if payment.id.is_sponsors() {
+            // It has waited, so it is not in the books yet.
+            let payment = Payment { billed_in, ..payment.clone() };
+            self.end_wait_for_region(at, payment, PaymentState::WrittenOff, effects);
+            return;
+        }
         let is_paid = payment.state == PaymentState::Paid;
         let is_cash = is_paid && payment.collection == Collection::CASH_PAID;
         let (payer, bearer) = match accounts::money_account(payment.collection) {

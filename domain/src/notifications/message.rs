@@ -52,6 +52,7 @@ const RIDE_VALUES: &[&str] = &[
     "added_tax",
     "extras",
     "tip",
+    "sponsor",
     "billed",
     "reduction",
     "reduced_tax",

@@ -248,6 +248,7 @@ fn source(event: &Event) -> Option<Source> {
             | EventKind::DriverOverdue,
         ) => Some(Source::Trip(trip)),
         (Key::Payment(payment), EventKind::ObjectionRejected) => Some(Source::Payment(payment)),
+        (Key::Payment(payment) | Key::Refunds(payment), _) if payment.is_sponsors() => None,
         // The payer of a late tip sees its result in the app, and never owes it.
         (Key::Payment(payment), EventKind::PaymentChanged { state, .. }) if !payment.is_tip() => {
             match state {
@@ -749,7 +750,7 @@ fn bill(trip: &Trip, paid: Option<&Payment>, country: Country) -> Option<Draft> 
         ("minutes", minutes((moving_ms + paused_ms) / 1_000)),
         ("pickup", address(&trip.pickup)),
         ("plate", trip.driver_card.vehicle.plate.clone()),
-        ("tax", amount(fare.tax_minor, currency)),
+        ("tax", amount(bill.breakdown().tax_minor, currency)),
         ("tax_rate", percent(trip.quote.tariff.tax_bp)),
     ]);
     if let Some(parts) = parts.filter(|_| total_minor < billed_minor) {
@@ -764,8 +765,9 @@ fn bill(trip: &Trip, paid: Option<&Payment>, country: Country) -> Option<Draft> 
     Some(mail)
 }
 
-/// Returns the lines that make up the total of a fare. The discount is subtracted.
-const fn lines(fare: &Fare) -> [(&'static str, u64); 12] {
+/// Returns the lines that make up the total of a fare. The discount and the sponsor's share are
+/// subtracted.
+fn lines(fare: &Fare) -> [(&'static str, u64); 13] {
     [
         ("fare", fare.agreed_minor),
         ("base", fare.base_minor),
@@ -779,6 +781,7 @@ const fn lines(fare: &Fare) -> [(&'static str, u64); 12] {
         ("added_tax", if fare.tax_included { 0 } else { fare.tax_minor }),
         ("extras", fare.extras_minor),
         ("tip", fare.tip_minor),
+        ("sponsor", fare.sponsored.map_or(0, |share| share.minor)),
     ]
 }
 

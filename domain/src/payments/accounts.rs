@@ -11,6 +11,7 @@
 //! | the card is charged | provider | receivable |
 //! | the office or the driver gets cash for a debt | payouts, or transfers | receivable |
 //! | a late tip, a raise or a late ride is collected | receivable | transfers, revenue, tax |
+//! | a sponsor pays their share | invoiced or promotions | the same |
 //! | it reaches the driver | transfers | drivers |
 //! | the office reduces a bill | corrections, revenue, tax | receivable |
 //! | that reduces the earnings, or staff withhold them | held | corrections |
@@ -102,6 +103,7 @@ pub const fn payer_account(collection: Collection) -> Account {
         | Collection::Card
         | Collection::CASH_DUE
         | Collection::NOT_PAID
+        | Collection::Promotion
         | Collection::Wallet => Account::Receivable,
     }
 }
@@ -116,6 +118,7 @@ pub fn release_posting(earned: &Earned) -> Option<(Posting, i64)> {
         Collection::Card
         | Collection::NOT_PAID
         | Collection::Account
+        | Collection::Promotion
         | Collection::Wallet
         | Collection::TERMINAL => {
             Some((Posting::new(Account::Transfers, Account::Held, driver_minor), 0))
@@ -149,6 +152,7 @@ pub fn adjustment_posting(adjustment: &Adjustment) -> (Posting, i64) {
         AdjustmentKind::Tip
         | AdjustmentKind::Raise
         | AdjustmentKind::LateRide
+        | AdjustmentKind::Sponsor
         | AdjustmentKind::Reversal => {
             (Posting::new(Account::Transfers, Account::Drivers, minor), change)
         }
@@ -168,6 +172,7 @@ pub const fn money_account(collection: Collection) -> Option<Account> {
         Collection::Wallet => return None,
         Collection::CASH_PAID => Account::Payouts,
         Collection::Account => Account::Invoiced,
+        Collection::Promotion => Account::Promotions,
         Collection::TERMINAL => Account::Terminals,
         Collection::External | Collection::Card | Collection::CASH_DUE | Collection::NOT_PAID => {
             Account::Provider

@@ -40,6 +40,7 @@ pub fn booking_row(booking: &Booking, trip: Option<&Trip>) -> Row {
         class: booking.requirements.kind,
         collection: trip.map_or(booking.method.collection(), |trip| trip.collection),
         currency: booking.quote.tariff.currency,
+        sponsor: None,
     };
     let kind = match booking.state {
         BookingState::Completed | BookingState::Paid => RowKind::Completed,
@@ -128,6 +129,7 @@ pub fn adjustment_row(
         | AdjustmentKind::Tip
         | AdjustmentKind::Raise
         | AdjustmentKind::LateRide
+        | AdjustmentKind::Sponsor
         | AdjustmentKind::CashKept
         | AdjustmentKind::Reversal => return None,
     };
@@ -139,6 +141,7 @@ pub fn adjustment_row(
         class: driver.vehicle.kind,
         collection: hold.unwrap_or(Collection::External),
         currency: adjustment.currency,
+        sponsor: None,
     };
     let driver_minor = earnings::owed_by(accounts::adjustment_posting(&adjustment).0);
     Some(row(ride, kind, Amounts { driver_minor, ..Amounts::default() }))
@@ -173,7 +176,7 @@ pub fn matches(filter: &Filter, row: &Row) -> bool {
     filter.scope.owns(ride.booking.slot())
         && ride.city == filter.city
         && filter.driver.is_none_or(|wanted| ride.trip.is_some_and(|(_, it)| it == wanted))
-        && filter.rider.is_none_or(|wanted| wanted == ride.rider && !kind.is_adjustment())
+        && filter.rider.is_none_or(|wanted| Some(wanted) == ride.payer() && !kind.is_adjustment())
         && filter.is_marked.is_none_or(|wanted| wanted == review.is_some())
         && filter.kind.is_none_or(|wanted| wanted == *kind)
         && filter.collections.as_ref().is_none_or(is_paid_by)
@@ -248,6 +251,7 @@ impl Sums {
             | RowKind::Correction
             | RowKind::Tip
             | RowKind::Raise
+            | RowKind::Sponsor
             | RowKind::CashPayment
             | RowKind::Reduction => return,
         }

@@ -52,6 +52,7 @@ pub fn revise(driver: &mut Driver, earning: Earning) -> Option<(Adjustment, Post
         }
         Some(EarningKind::Reduced) | None if payment.is_tip() => AdjustmentKind::Tip,
         Some(EarningKind::Reduced) | None if payment.is_late_ride() => AdjustmentKind::LateRide,
+        Some(EarningKind::Reduced) | None if payment.is_sponsors() => AdjustmentKind::Sponsor,
         Some(EarningKind::Reduced) | None => AdjustmentKind::Raise,
     };
     let is_new = if kind == AdjustmentKind::Tip {
@@ -106,6 +107,7 @@ pub fn adjust(driver: &mut Driver, change: BalanceChange) -> Result<(Adjustment,
                 | AdjustmentKind::Tip
                 | AdjustmentKind::Raise
                 | AdjustmentKind::LateRide
+                | AdjustmentKind::Sponsor
                 | AdjustmentKind::CashKept
                 | AdjustmentKind::Reversal => return Err(Code::BadRequest),
                 AdjustmentKind::Credit

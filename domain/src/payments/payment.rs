@@ -34,6 +34,7 @@ use proto::record::payments::{
     Standing, UNPAID_MAX, Unpaid, Wait,
 };
 use proto::record::pricing::fare::{Bill, Breakdown, Currency};
+use proto::record::pricing::sponsor::SponsorShare;
 use proto::record::{Booking, Rider, Trip};
 use proto::time::LogTime;
 use proto::{Code, PaymentId, WallMs};
@@ -60,6 +61,11 @@ fn total_minor(trip: &Trip) -> u64 {
 /// Returns true if the trip has a payment.
 pub fn is_charged(trip: &Trip) -> bool {
     !matches!(trip.collection, Collection::External | Collection::CASH_DUE) && total_minor(trip) > 0
+}
+
+/// Returns true if the trip has a payment of its sponsor.
+pub fn is_sponsored(trip: &Trip) -> bool {
+    trip.bill.is_some_and(|bill| bill.sponsored().is_some())
 }
 
 /// Returns true if the driver must still report whether the rider has paid in cash.
@@ -107,7 +113,33 @@ pub fn open(
         Action::ChargeAfterNotice => PaymentState::Waiting(Wait::Notice { charge_at }),
         Action::ReferToOffice => PaymentState::Waiting(Wait::Office),
     };
+    Some(Payment { card: card.cloned(), ..of_bill(trip, booking, bill, state, at) })
+}
+
+/// Returns the payment of a sponsor's share of a ride that has just ended. Like a raise, it enters
+/// the accounts when it is paid.
+pub fn open_sponsors(
+    trip: &Trip,
+    booking: &Booking,
+    state: PaymentState,
+    at: WallMs,
+) -> Option<Payment> {
+    let (bill, account) = (trip.bill?, trip.quote.sponsor?.account);
+    let SponsorShare { minor, parts } = bill.sponsored()?;
     Some(Payment {
+        id: PaymentId::of_sponsor(trip.id),
+        total_minor: minor,
+        billed_minor: minor,
+        driver_minor: parts.driver_minor(minor),
+        breakdown: Some(parts),
+        collection: if account.is_some() { Collection::Account } else { Collection::Promotion },
+        sponsor: account,
+        ..of_bill(trip, booking, bill, state, at)
+    })
+}
+
+fn of_bill(trip: &Trip, booking: &Booking, bill: Bill, state: PaymentState, at: WallMs) -> Payment {
+    Payment {
         id: PaymentId::of(trip.id),
         payer: trip.rider,
         payee: trip.driver,
@@ -116,7 +148,7 @@ pub fn open(
         driver_minor: bill.driver_minor(),
         review: trip.review,
         currency: trip.quote.tariff.currency,
-        card: card.cloned(),
+        card: None,
         intent: None,
         attempt: 1,
         state,
@@ -134,7 +166,8 @@ pub fn open(
         billed_in: None,
         fee_intent: None,
         is_cash_kept: None,
-    })
+        sponsor: None,
+    }
 }
 
 /// Returns the parts of a payment's amount. `billed` are those of its bill, which the office may
@@ -148,7 +181,11 @@ pub(crate) fn breakdown(payment: &Payment, billed: Breakdown) -> Breakdown {
 const fn initial_state(collection: Collection, card: Option<&Card>) -> PaymentState {
     match (collection, card) {
         (
-            Collection::CASH_PAID | Collection::TERMINAL | Collection::Account | Collection::Wallet,
+            Collection::CASH_PAID
+            | Collection::TERMINAL
+            | Collection::Account
+            | Collection::Promotion
+            | Collection::Wallet,
             _,
         ) => PaymentState::Paid,
         (Collection::NOT_PAID, _) => PaymentState::Failed(Failure::CashNotPaid),
@@ -261,7 +298,7 @@ fn with_reason(earlier: &str, reason: &str) -> Result<String, Code> {
 /// due, and `AMOUNT_NOT_ROUND`.
 pub fn check_settlement(payment: &Payment, minor: u64) -> Result<(), Code> {
     let is_open = matches!(payment.state, PaymentState::Waiting(_) | PaymentState::Failed(_));
-    if !is_open || !(payment.id.is_bill() || payment.id.is_late_ride()) {
+    if !is_open || payment.id.is_tip() || payment.id.is_raise() {
         return Err(Code::BillDecided);
     }
     if minor > payment.total_minor {
@@ -427,7 +464,7 @@ pub fn update_unpaid(rider: &mut Rider, payment: &Payment) {
         PaymentState::Paid | PaymentState::WrittenOff => {
             return rider.unpaid.retain(|unpaid| unpaid.payment != id);
         }
-        _ if id.is_tip() => Standing::NoDebt,
+        _ if id.is_tip() || id.is_sponsors() => Standing::NoDebt,
         _ if id.is_raise() => Standing::Raise,
         PaymentState::Waiting(_) if payment.collection == Collection::TERMINAL => Standing::NoDebt,
         PaymentState::Waiting(_) if id.is_late_ride() => Standing::Raise,

@@ -56,7 +56,7 @@ pub fn open(
     }
     refunds.raises = Some(number);
     let collection = match bill.collection {
-        Collection::Wallet | Collection::Account => bill.collection,
+        Collection::Wallet | Collection::Account | Collection::Promotion => bill.collection,
         // The driver has left, so a cash ride needs a card or the office.
         Collection::Card | Collection::InCar { .. } | Collection::External => Collection::Card,
     };

@@ -18,7 +18,7 @@
 //! tip counts in no rule. For example, a rider books 1 km for 6.42 and rides 15 km for 25.38. That
 //! bill waits, uses 18.96 of the allowance, and is charged when the rider taps or after three days.
 
-use crate::pricing::fare;
+use crate::pricing::{fare, sponsor};
 use proto::WallMs;
 use proto::record::payments::AllowanceUsed;
 use proto::record::pricing::fare::{Bill, Currency, ReviewReason, Tariff};
@@ -74,7 +74,7 @@ fn compare_with_quote(trip: &Trip, bill: Bill) -> (Action, Option<ReviewReason>)
         };
     };
     let quote = trip.quote.baseline();
-    let billed_minor = fare.total_minor - fare.tip_minor;
+    let billed_minor = fare.price_minor() + fare.extras_minor;
     let driven_m = distance_m - assumed_m;
     let reason = if billed_minor > 2 * quote.price_minor.unwrap_or(measured_minor) {
         ReviewReason::AboveQuote
@@ -100,7 +100,7 @@ fn unaccepted_minor(trip: &Trip, bill: Bill) -> u64 {
         Bill::Cancellation { fee_minor, .. } | Bill::NoShow { fee_minor, .. } => fee_minor,
     };
     let accepted_minor = trip.quote.baseline().price_minor.filter(|_| trip.quote.is_accepted);
-    billed_minor.saturating_sub(accepted_minor.unwrap_or(0))
+    billed_minor.saturating_sub(sponsor::rest_minor(&trip.quote, accepted_minor.unwrap_or(0)))
 }
 
 /// Returns what is left of a payer's allowance on the UTC day of `now`, in minor units of the

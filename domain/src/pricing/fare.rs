@@ -7,7 +7,7 @@
 //!      - discount                   of a shared ride, on all of that
 //!      + top-up to the minimum fare
 //!      + waiting at the pickup
-//!      = subtotal;  + tax on it + extras + tip = total
+//!      = subtotal;  + tax on it + extras + tip - a sponsor's share = total
 //! ```
 //!
 //! That is the *measured price*. Some rides have a *set price* instead, wherever they end: an
@@ -24,6 +24,7 @@
 //! to charge other amounts. [`chargeable`] does the same to the fixed prices of a tariff.
 
 use crate::pricing::measure::{self, End, Measurement, metres};
+use crate::pricing::sponsor;
 use proto::record::Reason;
 use proto::record::pricing::fare::{Bill, Currency, Estimate, Fare, ONE_BP, Quote, Tariff};
 use proto::record::rides::itinerary::SharingMode;
@@ -225,6 +226,7 @@ pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) ->
         is_accepted: true,
         fixed_is_minimum: false,
         original: None,
+        sponsor: None,
     })
 }
 
@@ -284,6 +286,7 @@ fn price(trip: &Trip, ending: &Ending, ride: Measurement) -> Bill {
     let mut fare = if is_reduced { measured } else { whole };
     fare.extras_minor = ending.extras.iter().map(|extra| u64::from(extra.minor)).sum();
     fare.total_minor += fare.extras_minor;
+    sponsor::deduct(&mut fare, &trip.quote);
     add_tip(&mut fare, trip.quote.tip_minor.unwrap_or(0));
 
     let distance_m = metres(ride.distance_mm);

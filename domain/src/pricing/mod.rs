@@ -13,5 +13,6 @@ pub mod measure;
 pub mod meter;
 pub mod repricing;
 pub(crate) mod sphere;
+pub mod sponsor;
 pub mod surge;
 pub mod unseen;

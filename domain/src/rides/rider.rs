@@ -50,6 +50,7 @@ pub fn new_rider(
         beside: Vec::new(),
         wallet: Wallet::default(),
         history_start: None,
+        used_vouchers: None,
     }
 }
 
@@ -119,7 +120,8 @@ pub fn check_admission(
         return street::admit(booking, rider.beside.len());
     }
     check_not_banned(rider, now)?;
-    let takes_room = |id: &BookingId| booking.state == BookingState::Scheduled || !later.contains(id);
+    let takes_room =
+        |id: &BookingId| booking.state == BookingState::Scheduled || !later.contains(id);
     let (is_full, refusal) =
         if booking.state == BookingState::Scheduled && !is_concurrent(rider, booking) {
             let max = if booking.is_by_dispatcher() { DESK_SCHEDULED_MAX } else { SCHEDULED_MAX };

@@ -21,11 +21,13 @@ pub use sealed_quote::{QUOTE_TTL_MS, SealedQuote};
 
 use crate::geo::Drive;
 use crate::policy::Policy;
+use crate::pricing::sponsor;
 use crate::rides::booking::{desk, schedule};
 use crate::rides::driver;
 use proto::code::{Code, Refusal};
 use proto::record::payments::{Method, PaymentTerms};
 use proto::record::pricing::fare::{ONE_BP, Quote};
+use proto::record::pricing::sponsor::Sponsor;
 use proto::record::rides::booking::{
     BookingDetails, BookingDraft, BookingOrigin, PreassignedDriver, Requirements, Schedule, Terms,
 };
@@ -52,6 +54,7 @@ pub struct BookingRequest {
     pub driver: Option<NamedDriver>,
     pub agreed_minor: Option<u32>,
     pub tip_minor: Option<u32>,
+    pub sponsor: Option<Sponsor>,
 }
 
 /// The driver whom a request asks for.
@@ -79,6 +82,7 @@ impl BookingRequest {
             driver: None,
             agreed_minor: None,
             tip_minor: None,
+            sponsor: None,
         }
     }
 
@@ -200,13 +204,14 @@ fn choose_method(
 ///
 /// # Errors
 /// * `PRICE_CHANGED` if the rider must see the [current quote](Plan::current_quote) first.
+/// * `SPONSOR_EXPIRED` if they hold a sponsored quote that does not cover the booking.
 /// * `BAD_REQUEST` if the agreed price or the tip is above its limit.
 /// * The error of [`Ride::check_length`].
 pub fn decide(plan: &Plan, facts: &Facts) -> Result<BookingDraft, Refusal> {
     let Plan { request, ride, option, method, external_method } = plan;
     facts.drive.map_or(Ok(()), |drive| ride.check_length(drive))?;
     let origin = request.details.origin;
-    let mut quote = plan.accepted_quote(facts)?;
+    let mut quote = plan.sponsored_quote(facts)?;
     // Waive the cancellation fee for street hails and for phone customers who pay cash. They have
     // no card to charge, so the fee would become a debt that blocks their next booking.
     if origin.is_call() && *method == Method::Cash || request.rider.is_street() {
@@ -220,7 +225,7 @@ pub fn decide(plan: &Plan, facts: &Facts) -> Result<BookingDraft, Refusal> {
     let highest_minor =
         option.price_range_minor(&quote).map_or(quote.total_minor, |range| *range.end());
     let reserve_minor = if *method == Method::Wallet {
-        highest_minor + quote.tip_minor.map_or(0, u64::from)
+        sponsor::rest_minor(&quote, highest_minor) + quote.tip_minor.map_or(0, u64::from)
     } else {
         0
     };
@@ -233,6 +238,7 @@ pub fn decide(plan: &Plan, facts: &Facts) -> Result<BookingDraft, Refusal> {
         schedule: plan.schedule(facts),
         variants: ride.variants(option, request.rider),
         preassigned: facts.preassigned.clone(),
+        voucher: facts.held.as_ref().and_then(SealedQuote::voucher),
     };
     Ok(BookingDraft { details: request.details.clone(), terms })
 }
@@ -241,6 +247,22 @@ impl Plan {
     /// Returns the price that a new quote for this booking would have.
     pub fn current_quote(&self, facts: &Facts) -> Quote {
         self.option.quote(facts.drive, facts.surge_bp)
+    }
+
+    /// Returns the [accepted quote](Self::accepted_quote) with its sponsor. A rider who has seen a
+    /// sponsored price is never booked at the full one, nor offered that as if nothing had changed.
+    fn sponsored_quote(&self, facts: &Facts) -> Result<Quote, Code> {
+        let Self { request, ride, option, .. } = self;
+        let accepted = self.accepted_quote(facts);
+        let Some((held, (sponsor, _))) = facts.held.as_ref().and_then(|it| Some((it, it.sponsor?)))
+        else {
+            return Ok(Quote { sponsor: request.sponsor, ..accepted? });
+        };
+        if !held.covers(request.rider, &option.requirements, &ride.journey, ride.requested_at) {
+            return Err(Code::SponsorExpired);
+        }
+        let accepted = accepted.or(Err(Code::SponsorExpired))?;
+        Ok(Quote { sponsor: request.sponsor.or(Some(sponsor)), ..accepted })
     }
 
     /// Returns the current quote with the tariff, surge and discount that the rider has agreed to.

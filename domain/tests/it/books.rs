@@ -4,3 +4,4 @@ mod corrections;
 mod firm;
 mod model;
 mod regions;
+mod sponsors;

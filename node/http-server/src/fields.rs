@@ -21,8 +21,9 @@ pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Ref
             }
         )+};
     }
-    // The desk cannot book without naming the rider, so that takes no right from it here.
+    // Nobody can book without naming the rider, so that takes no right from the sender here.
     let desk = if principal.is_forwarded() { DISPATCHER | RIDER } else { DISPATCHER };
+    let books = if principal.is_forwarded() { ACCOUNTANT | RIDER } else { ACCOUNTANT };
     let terms = "set agreed_minor or by_staff";
     let tip = "set tip_minor, which is the rider's money";
     rules! {
@@ -41,6 +42,8 @@ pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Ref
         NewBooking(it) if it.call_sign.is_some() || it.lead_ms.is_some()
             => desk, "set call_sign or lead_ms";
         NewQuote(it) if it.by_staff => desk, "set by_staff";
+        NewQuote(it) if it.sponsor.is_some() => books, "set sponsor";
+        NewBooking(it) if it.sponsor.is_some() => books, "set sponsor";
         NewBooking(it) if it.tip_minor.is_some() => RIDER | GATEWAY, tip;
         BookingChanges(it) if it.agreed_minor.is_some() => desk, terms;
         BookingChanges(it) if it.tip_minor.is_some() => RIDER | GATEWAY, tip;

@@ -131,6 +131,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::TripNotPaused
         | Code::PriceChanged
         | Code::PriceNotAccepted
+        | Code::SponsorExpired
         | Code::RatingClosed
         | Code::DriverUnsuitable
         | Code::CardNotReady

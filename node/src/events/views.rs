@@ -6,6 +6,7 @@
 use crate::payments::views;
 use crate::people::views::{initiator, names};
 use crate::pricing::hotspots::table_view;
+use crate::pricing::sponsors;
 use crate::pricing::views::fare_lines;
 use crate::rides::views::reason_text;
 use crate::rides::views::{dispatch, trail_point};
@@ -366,6 +367,7 @@ fn payment_stepped(payment: &Payment) -> api::PaymentStepped {
         rider_id: payment.payer,
         tip: payment.id.is_tip(),
         raise: payment.id.is_raise(),
+        sponsor: payment.id.is_sponsors(),
         review_reason: payment.review.map(views::review_reason),
         charge_at_ms: None,
         objected: false,
@@ -396,6 +398,7 @@ fn booking_created(booking: &Booking) -> api::BookingCreated {
         surge_multiplier: f64::from(quote.surge_bp) / f64::from(ONE_BP),
         replaces: booking.replaces,
         variants: booking.variants.clone(),
+        sponsor: quote.sponsor.map(sponsors::view),
         share: booking.requirements.sharing == SharingMode::Riders,
         delivery: booking.delivery.is_some(),
         pickup_at_ms: booking.pickup_at().map(|at| at.0),

@@ -74,13 +74,13 @@ endpoints! {
     Locate: BadCoordinate OtherDevice;
     Nearby: BadCoordinate;
     Supply: BadCoordinate;
-    Book: UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow KeyReused;
+    Book: UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged SponsorExpired RiderNotFound RiderBanned RiderBusy TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow KeyReused;
     ReadBooking: BookingNotFound;
     Explain: BookingNotFound;
     FollowBooking: BookingNotFound;
     OfferBooking: BookingNotFound BookingScheduled BookingAssigned BookingEnded DriverNotFound DriverNotSeen DriverUnsuitable DriverBusy DriverOffline DriverBanned KycRequired KeyReused;
     ChangeBooking: BookingNotFound Unauthorized BookingEnded InvalidAgreedPrice InvalidTip RecordChanged KeyReused;
-    ReplaceBooking: BookingNotFound Unauthorized BookingAssigned BookingEnded CannotCancelInProgress UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderBanned TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow RecordChanged KeyReused;
+    ReplaceBooking: BookingNotFound Unauthorized BookingAssigned BookingEnded CannotCancelInProgress UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged SponsorExpired RiderBanned TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow RecordChanged KeyReused;
     SearchAgain: BookingNotFound BookingScheduled BookingAssigned BookingEnded RiderBusy KeyReused;
     CancelBooking: BookingNotFound PriceNotAccepted Unauthorized CannotCancelInProgress BookingEnded KeyReused;
     Decline: DriverNotFound OfferNotFound OfferExpired OfferTaken OfferAlreadyAccepted KeyReused;

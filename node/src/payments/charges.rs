@@ -308,10 +308,11 @@ pub(crate) async fn of_trip(
     context: Context,
     trip: &Trip,
 ) -> Result<Vec<PaymentReply>, Refusal> {
-    if !is_charged(trip) && trip.late_ride.is_none() {
+    if !is_charged(trip) && trip.late_ride.is_none() && trip.quote.sponsor.is_none() {
         return Ok(Vec::new());
     }
-    let payments = PaymentId::all_of(trip.id).collect();
+    let share = trip.quote.sponsor.map(|_| PaymentId::of_sponsor(trip.id));
+    let payments = PaymentId::all_of(trip.id).chain(share).collect();
     app.router.send(GetPayments { slot: trip.id.slot(), payments }, context).await.result
 }
 

@@ -29,6 +29,7 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
         driver_id: payment.payee,
         tip: id.is_tip(),
         raise: id.is_raise(),
+        sponsor: id.is_sponsors(),
         raise_reason: payment.raise_reason.clone(),
         payment_method: payment.paid_by().name().to_owned(),
         status: payment_status(state),

@@ -4,6 +4,7 @@ pub(crate) mod hotspots;
 pub(crate) mod prices;
 pub(crate) mod quotes;
 pub(crate) mod seal;
+pub(crate) mod sponsors;
 pub(crate) mod surge;
 pub(crate) mod views;
 

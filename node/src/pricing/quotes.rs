@@ -4,7 +4,9 @@ use crate::App;
 use crate::http::openapi;
 use crate::input::ride::RideOptions;
 use crate::input::{place, ride};
+use crate::pricing::sponsors;
 use actors::NearbyQuery;
+use api::input::{Check, Reference};
 use api::{Car, Cars, NewQuote, Quotes, RideQuote, RouteLine};
 use axum::extract::State;
 use axum::response::IntoResponse;
@@ -12,7 +14,7 @@ use domain::geo::{Drive, distance_m};
 use domain::matching::dispatch::Outlook;
 use domain::policy::RideOrder;
 use domain::policy::rulebook::Rulebook;
-use domain::pricing::fare;
+use domain::pricing::{fare, sponsor};
 use domain::rides::terms::{Journey, QUOTE_TTL_MS, Ride, RideOption, RideRequest, SealedQuote};
 use domain::seeded_bugs::SeededBug;
 use futures_util::future::join_all;
@@ -24,6 +26,7 @@ use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::positions::cell::{Candidate, StatusFilter};
 use proto::record::pricing::fare::{ONE_BP, Quote};
+use proto::record::pricing::sponsor::Sponsor;
 use proto::record::rides::booking::Requirements;
 use proto::record::rides::itinerary::SharingMode;
 use proto::record::{CityId, Rider, VehicleType};
@@ -76,7 +79,10 @@ pub(crate) async fn quote(
         delivery,
         by_staff,
         with_route,
+        sponsor,
+        sponsor_key,
     } = sent.value;
+    let sponsor = sponsor_with_key(&app, &call, sponsor, sponsor_key).await?;
     let from = place::place("pickup", pickup)?.point;
     let to = place::place("destination", destination)?.point;
     let stops: Vec<Point> = place::stops(stops)?.iter().map(|stop| stop.point).collect();
@@ -108,7 +114,7 @@ pub(crate) async fn quote(
     let view = |PricedOption { option, quote, outlook }| RideQuote {
         pickup_s: outlook.pickup_s(),
         all_busy: outlook == Outlook::AllBusy,
-        ..quote_view(&app, rider, &ride, &option, &quote)
+        ..quote_view(&app, rider, &ride, &option, &quote, sponsor)
     };
     let mut rides: Vec<RideQuote> = priced.into_iter().map(view).collect();
     match ride.order() {
@@ -128,6 +134,19 @@ pub(crate) async fn quote(
         route: with_route.then(|| route_line(&app, &ride.journey)),
     })
     .into_response())
+}
+
+/// Returns the sponsor of the quotes of one request, and the key of their voucher.
+async fn sponsor_with_key(
+    app: &App,
+    call: &RequestContext,
+    sponsor: Option<api::Sponsor>,
+    key: Option<Reference>,
+) -> Result<Option<(Sponsor, u64)>, Problem> {
+    let Some(sponsor) = sponsor else { return Ok(None) };
+    let key = key.check("sponsor_key")?;
+    let key = key.map_or_else(|| app.rng.random(), |key| frozen_hash(key.as_bytes()));
+    Ok(Some((sponsors::check(app, call, call.rider()?, sponsor).await?, key)))
 }
 
 fn route_line(app: &App, journey: &Journey) -> RouteLine {
@@ -222,22 +241,28 @@ pub(crate) fn quote_view(
     ride: &Ride,
     option: &RideOption,
     quote: &Quote,
+    sponsor: Option<(Sponsor, u64)>,
 ) -> RideQuote {
     let range = option.price_range_minor(quote);
+    let quote = &Quote { sponsor: sponsor.map(|(sponsor, _)| sponsor), ..*quote };
+    let rest_minor = |price_minor| sponsor::rest_minor(quote, price_minor);
     RideQuote {
         vehicle_type: option.requirements.kind,
         seats: option.seats,
         fixed: range.is_none(),
         taximeter: fare::has_taximeter(quote),
-        expected_minor: quote.total_minor,
-        low_minor: range.as_ref().map_or(quote.total_minor, |range| *range.start()),
-        high_minor: range.as_ref().map_or(quote.total_minor, |range| *range.end()),
+        expected_minor: rest_minor(quote.total_minor),
+        low_minor: rest_minor(range.as_ref().map_or(quote.total_minor, |range| *range.start())),
+        high_minor: rest_minor(range.as_ref().map_or(quote.total_minor, |range| *range.end())),
+        sponsor_minor: sponsor.map(|_| sponsor::share_minor(quote, quote.total_minor)),
         surge: f64::from(quote.surge_bp) / f64::from(ONE_BP),
         pickup_s: None,
         all_busy: false,
         wait_max_s: option.policy.rider_wait_ms.max(option.policy.booking_ttl_ms) / 1_000,
         payment_methods: option.policy.payment_methods.iter().map(|it| it.name().into()).collect(),
-        quote: app.quotes.seal(&SealedQuote::new(rider, ride, option, quote)),
+        quote: app
+            .quotes
+            .seal(&SealedQuote { sponsor, ..SealedQuote::new(rider, ride, option, quote) }),
         valid_s: u32::try_from(QUOTE_TTL_MS / 1_000).unwrap_or(u32::MAX),
     }
 }

@@ -6,11 +6,15 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use domain::rides::terms::SealedQuote;
 use forwarding::random::SeededRandom;
 use membership::{KeyRing, Seal};
-use proto::codec;
+use proto::{Code, codec};
 use std::sync::Arc;
 
 /// The longest text that is opened, in characters. A quote has some 200.
 const SEALED_LEN_MAX: usize = 1_024;
+
+/// The beginning of a sponsored quote. It shows that a booking must be refused if the rest cannot
+/// be opened. Base64 has no dot.
+const SPONSORED: &str = "s.";
 
 /// Seals and opens quotes.
 #[derive(Debug)]
@@ -27,11 +31,22 @@ impl QuoteSeal {
 
     /// Returns the text for the client.
     pub(crate) fn seal(&self, quote: &SealedQuote) -> String {
-        BASE64.encode(self.seal.seal(&mut self.rng.fork(), &codec::encode(quote)))
+        let text = BASE64.encode(self.seal.seal(&mut self.rng.fork(), &codec::encode(quote)));
+        if quote.sponsor.is_some() { format!("{SPONSORED}{text}") } else { text }
     }
 
     /// Opens a text. `None` if this cluster did not seal it, or has removed its key since.
-    pub(crate) fn open(&self, text: &str) -> Option<SealedQuote> {
+    ///
+    /// # Errors
+    /// `SPONSOR_EXPIRED` in place of `None`, if the quote was sponsored.
+    pub(crate) fn open(&self, text: &str) -> Result<Option<SealedQuote>, Code> {
+        match text.strip_prefix(SPONSORED) {
+            Some(text) => self.decode(text).map(Some).ok_or(Code::SponsorExpired),
+            None => Ok(self.decode(text)),
+        }
+    }
+
+    fn decode(&self, text: &str) -> Option<SealedQuote> {
         let bytes = BASE64.decode(Some(text).filter(|text| text.len() <= SEALED_LEN_MAX)?).ok()?;
         codec::decode(&self.seal.open(&bytes)?).ok()
     }
@@ -60,6 +75,7 @@ mod tests {
             tariff: Policy::default().tariff,
             surge_bp: 12_000,
             until: WallMs(1_000),
+            sponsor: None,
         }
     }
 
@@ -72,10 +88,13 @@ mod tests {
         let ours = seal("a secret of sixteen bytes");
         let other = seal("another secret of theirs");
         let text = ours.seal(&quote());
-        assert_eq!(ours.open(&text), Some(quote()));
-        assert_eq!(other.open(&text), None);
-        assert_eq!(ours.open(&text[1..]), None);
-        assert_eq!(ours.open(&"A".repeat(SEALED_LEN_MAX + 1)), None);
+        assert_eq!(ours.open(&text), Ok(Some(quote())));
+        assert_eq!(other.open(&text), Ok(None));
+        assert_eq!(ours.open(&text[1..]), Ok(None));
+        assert_eq!(ours.open(&"A".repeat(SEALED_LEN_MAX + 1)), Ok(None));
+        let sponsored = SealedQuote { sponsor: Some((samples::sponsor(), 7)), ..quote() };
+        assert_eq!(other.open(&ours.seal(&sponsored)), Err(Code::SponsorExpired));
+        assert_eq!(ours.open(&ours.seal(&sponsored)), Ok(Some(sponsored)));
         assert!(text.len() < 400, "{} characters", text.len());
     }
 

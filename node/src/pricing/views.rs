@@ -17,6 +17,7 @@ pub(crate) fn fare_lines(fare: &Fare, surge_bp: u32, currency: Currency) -> api:
         tax_included: fare.tax_included,
         extras_minor: fare.extras_minor,
         tip_minor: fare.tip_minor,
+        sponsor_minor: fare.sponsored.map_or(0, |share| share.minor),
         subtotal_minor: fare.subtotal_minor,
         tax_minor: fare.tax_minor,
         total_minor: fare.total_minor,

@@ -68,13 +68,14 @@ pub(crate) struct FilterQuery {
     /// Only rows of this driver.
     #[param(value_type = Option<DriverId>)]
     driver_id: Option<String>,
-    /// Only rows of this rider.
+    /// Only rows that this rider or account pays.
     #[param(value_type = Option<RiderId>)]
     rider_id: Option<String>,
     /// Only rows with this outcome.
     #[param(inline)]
     outcome: Option<DaybookOutcome>,
-    /// Only rows with this method: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `EXTERNAL` or `TERMINAL`.
+    /// Only rows with this method: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `EXTERNAL`, `TERMINAL` or
+    /// `PROMOTION`.
     payment_method: Option<String>,
     /// With `true`, only rows that have a `review_reason`. With `false`, only the others.
     for_review: Option<bool>,
@@ -154,8 +155,27 @@ fn collections_named(name: &str) -> Result<Vec<Collection>, Problem> {
     Ok(named)
 }
 
+/// Returns true if a report may have rows that a rider pays as the sponsor of others. Those are in
+/// any partition. The bill of an account that was closed since is still complete, because it asks
+/// for the method `ACCOUNT`.
+async fn may_sponsor(
+    app: &App,
+    context: Context,
+    rider: RiderId,
+    filter: &Filter,
+) -> Result<bool, Problem> {
+    if let Some(wanted) = &filter.collections {
+        return Ok(wanted.contains(&Collection::Account));
+    }
+    match app.router.send(GetRider { rider }, context).await.result {
+        Err(refusal) if refusal.code == Code::RiderNotFound => Ok(false),
+        found => Ok(found.map_err(incomplete_report)?.profile.account),
+    }
+}
+
 impl Report {
-    fn new(app: &App, scope: Scope, wanted: FilterQuery) -> Result<Self, Problem> {
+    async fn new(app: &App, call: &RequestContext, wanted: FilterQuery) -> Result<Self, Problem> {
+        let scope = call.scope();
         let collections = wanted.payment_method.as_deref().map(collections_named).transpose()?;
         let city = city(app, scope, wanted.city)?;
         // Another tenant's city is like one that does not exist.
@@ -177,8 +197,12 @@ impl Report {
         };
         let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
         let slots = match filter.rider {
-            Some(rider) => vec![rider.slot()],
-            None => partitions.groups().map(|group| partitions.first_slot(group)).collect(),
+            Some(rider) if !may_sponsor(app, call.context(), rider, &filter).await? => {
+                vec![rider.slot()]
+            }
+            Some(_) | None => {
+                partitions.groups().map(|group| partitions.first_slot(group)).collect()
+            }
         };
         let end = Position::start_of(until);
         Ok(Self { filter, days, end, time_zone: zone_name(&zone), slots })
@@ -294,7 +318,7 @@ pub(crate) async fn rows(
     QueryParams(filter): QueryParams<FilterQuery>,
     QueryParams(wanted): QueryParams<RowsQuery>,
 ) -> Reply {
-    let report = Report::new(&app, call.scope(), filter)?;
+    let report = Report::new(&app, &call, filter).await?;
     let limit = wanted.limit.unwrap_or(DEFAULT_PAGE_SIZE);
     if !(1..=PAGE_SIZE_MAX).contains(&limit) {
         return Err(Problem::bad_request("limit", format!("must be 1 to {PAGE_SIZE_MAX}")));
@@ -344,7 +368,7 @@ impl<'a> GroupKey<'a> {
             DaybookGrouping::Account => {
                 let is_billed =
                     ride.collection == Collection::Account && !line.row.kind.is_adjustment();
-                is_billed.then_some(Self::Person(Party::Rider(ride.rider)))
+                ride.payer().filter(|_| is_billed).map(|payer| Self::Person(Party::Rider(payer)))
             }
         }
     }
@@ -425,7 +449,7 @@ pub(crate) async fn totals(
     QueryParams(filter): QueryParams<FilterQuery>,
     QueryParams(wanted): QueryParams<TotalsQuery>,
 ) -> Reply {
-    let report = Report::new(&app, call.scope(), filter)?;
+    let report = Report::new(&app, &call, filter).await?;
     let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
     let limit = wanted.limit.map(|limit| limit as usize);
     if limit.is_some_and(|limit| !(1..=ROWS_PER_TOTAL_MAX).contains(&limit)) {

@@ -7,7 +7,7 @@ use crate::http::{openapi, versions};
 use crate::input::place;
 use crate::payments::{charges, wallets};
 use crate::people::{eligibility, parties};
-use crate::pricing::quotes;
+use crate::pricing::{quotes, sponsors};
 use crate::rides::views::{self, BookingOrOffer};
 use crate::rides::{fares, promises, validate};
 use api::{Booking, BookingCancellation, NewBooking, NewOffer};
@@ -146,35 +146,14 @@ async fn book(
     version: AppVersion,
     rider: RiderId,
     replaces: Option<BookingId>,
-    mut sent: JsonBody<NewBooking>,
+    sent: JsonBody<NewBooking>,
 ) -> Reply {
     let idempotency = match replaces {
         Some(_) => versions::of_edit(&app, &call, &sent)?,
         None => call.idempotency(&sent),
     };
-    let held = sent.value.quote.take().and_then(|text| app.quotes.open(&text));
-    let mut request = validate::new_booking(sent.value, rider, &call, || app.rng.pin())?;
-    let is_call = request.details.origin == BookingOrigin::Desk;
-    if let Some(staff) = call.staff().filter(|_| is_call) {
-        request.details.desk.get_or_insert_default().taken_by = Some(staff);
-    }
-
-    app.documents.ready()?;
-    http_server::guard::check_not_behind(&app.http)?;
-    request.tier = quotes::tier(&app, &call, Some(rider)).await?;
-    let planned = async {
-        let plan = terms::plan(request, app.documents.current(), app.clock.wall())?;
-        version.check(&app, Some(plan.ride.city()))?;
-        look_up(&app, &plan, held).await.map(|facts| (plan, facts))
-    };
-    let planned = planned.await;
-
-    let draft = planned
-        .as_ref()
-        .map_err(Refusal::clone)
-        .and_then(|(plan, facts)| terms::decide(plan, facts));
-
-    let served = send(&app, &call, rider, replaces, draft, idempotency).await;
+    let planned = plan(&app, &call, &version, rider, sent.value).await?;
+    let served = send(&app, &call, rider, replaces, draft(&planned), idempotency).await;
     let view = |reader, booking| Ok(views::with_time_zone(&app, views::booking(reader, booking)?));
     match (call.respond(StatusCode::CREATED, served, view), planned) {
         (Err(problem), Ok((plan, facts))) => {
@@ -182,6 +161,46 @@ async fn book(
         }
         (reply, _) => reply,
     }
+}
+
+/// What is known about a valid request for a booking, or why it is refused. Such a refusal can
+/// change with time, so [`send`] must ask whether an earlier attempt has succeeded.
+pub(crate) type Planned = Result<(Plan, Facts), Refusal>;
+
+/// Validates a request, and looks up all that its terms depend on.
+pub(crate) async fn plan(
+    app: &App,
+    call: &RequestContext,
+    version: &AppVersion,
+    rider: RiderId,
+    mut new: NewBooking,
+) -> Result<Planned, Problem> {
+    let held = new.quote.take().map_or(Ok(None), |text| app.quotes.open(&text));
+    let sponsor = new.sponsor;
+    let mut request = validate::new_booking(new, rider, call, || app.rng.pin())?;
+    let is_call = request.details.origin == BookingOrigin::Desk;
+    if let Some(staff) = call.staff().filter(|_| is_call) {
+        request.details.desk.get_or_insert_default().taken_by = Some(staff);
+    }
+
+    app.documents.ready()?;
+    http_server::guard::check_not_behind(&app.http)?;
+    request.tier = quotes::tier(app, call, Some(rider)).await?;
+    if let Some(sponsor) = sponsor {
+        request.sponsor = Some(sponsors::check(app, call, rider, sponsor).await?);
+    }
+    let planned = async {
+        let plan = terms::plan(request, app.documents.current(), app.clock.wall())?;
+        version.check(app, Some(plan.ride.city()))?;
+        look_up(app, &plan, held?).await.map(|facts| (plan, facts))
+    };
+    Ok(planned.await)
+}
+
+/// Returns the booking that a request asks for.
+pub(crate) fn draft(planned: &Planned) -> Result<BookingDraft, Refusal> {
+    let (plan, facts) = planned.as_ref().map_err(Refusal::clone)?;
+    terms::decide(plan, facts)
 }
 
 /// Looks up the inputs of [`terms::decide`]: the estimated drive, the surge, and any preassigned
@@ -259,8 +278,8 @@ async fn add_refusal_details(
 ) -> Reply {
     let Plan { request, ride, option, .. } = plan;
     if problem.refusal.code == Code::PriceChanged {
-        let quote =
-            quotes::quote_view(app, Some(request.rider), ride, option, &plan.current_quote(facts));
+        let current = plan.current_quote(facts);
+        let quote = quotes::quote_view(app, Some(request.rider), ride, option, &current, None);
         return Err(Problem { quote: Some(Box::new(quote)), ..problem });
     }
     let Ok(BookingDraft { terms, .. }) = terms::decide(plan, facts) else { return Err(problem) };

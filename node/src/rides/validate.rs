@@ -214,6 +214,7 @@ pub(crate) fn new_booking(
     Ok(BookingRequest {
         rider,
         tier: 0,
+        sponsor: None,
         is_sent_by_staff: call.staff().is_some(),
         method: non_empty(new.payment_method).as_deref().map(payment_method).transpose()?,
         details: BookingDetails {

@@ -35,6 +35,14 @@ impl Price {
         self.total - self.tax - self.commission
     }
 
+    /// Returns the rider's part, and that of a sponsor who pays `share`.
+    pub fn divide(self, share: i64) -> [Self; 2] {
+        let rest = self.less(share, 0);
+        let Self { tax, commission, extras, .. } = self;
+        let (tax, commission) = (tax - rest.tax, commission - rest.commission);
+        [rest, Self { total: share, tax, commission, extras: extras - rest.extras }]
+    }
+
     /// Takes off the `extras` as a whole, and the rest of `amount` from the fare. Only what the
     /// fare cannot cover comes off the other extras.
     fn less(self, amount: i64, extras: i64) -> Self {

@@ -480,3 +480,9 @@ pub fn demand(booking: BookingId, pickup: Point) -> Demand {
         ttl_ms: 3_000,
     }
 }
+
+/// Returns a company that pays half of a ride, up to 10.00.
+pub fn sponsor() -> proto::record::pricing::sponsor::Sponsor {
+    let account = Some(RiderId::of_name("acme"));
+    proto::record::pricing::sponsor::Sponsor { account, share_pct: 50, max_minor: Some(1_000) }
+}

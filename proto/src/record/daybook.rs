@@ -58,6 +58,8 @@ pub enum RowKind {
     Reduction,
     /// The fare of a ride was collected whose trip had been cancelled. Needs feature level 4.
     LateRide,
+    /// A sponsor has paid their share of a ride. Needs feature level 4.
+    Sponsor,
 }
 
 impl RowKind {

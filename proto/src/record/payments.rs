@@ -77,6 +77,8 @@ pub enum Collection {
     Account,
     /// Another system collects the fare, so the bill opens no payment.
     External,
+    /// The firm bears it, as the sponsor of the ride. Needs feature level 4.
+    Promotion,
 }
 
 /// What a driver says about a fare that was due in the car.
@@ -96,7 +98,7 @@ impl Collection {
     pub const NOT_PAID: Self = Self::InCar { report: Some(DriverReport::NotPaid) };
     pub const TERMINAL: Self = Self::InCar { report: Some(DriverReport::Terminal) };
     /// All values. Those with the same name are adjacent.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::CASH_DUE,
         Self::CASH_PAID,
         Self::NOT_PAID,
@@ -105,6 +107,7 @@ impl Collection {
         Self::Account,
         Self::External,
         Self::TERMINAL,
+        Self::Promotion,
     ];
 
     /// Returns true if the cluster takes the money from a card or a wallet.
@@ -121,6 +124,7 @@ impl Collection {
             Self::InCar { .. } => "CASH",
             Self::Account => "ACCOUNT",
             Self::External => "EXTERNAL",
+            Self::Promotion => "PROMOTION",
         }
     }
 
@@ -129,7 +133,12 @@ impl Collection {
         match self {
             Self::CASH_PAID => Some(true),
             Self::NOT_PAID => Some(false),
-            Self::Card | Self::Wallet | Self::InCar { .. } | Self::Account | Self::External => None,
+            Self::Card
+            | Self::Wallet
+            | Self::InCar { .. }
+            | Self::Account
+            | Self::External
+            | Self::Promotion => None,
         }
     }
 }
@@ -146,6 +155,20 @@ pub struct Ride {
     pub class: VehicleType,
     pub collection: Collection,
     pub currency: Currency,
+    /// See [`Payment::sponsor`]. Needs feature level 4.
+    pub sponsor: Option<RiderId>,
+}
+
+impl Ride {
+    /// Returns true if its amounts are a sponsor's share.
+    pub fn is_sponsors(&self) -> bool {
+        self.sponsor.is_some() || self.collection == Collection::Promotion
+    }
+
+    /// Returns the rider or account that pays its amounts. `None` if the firm does.
+    pub fn payer(&self) -> Option<RiderId> {
+        if self.is_sponsors() { self.sponsor } else { Some(self.rider) }
+    }
 }
 
 /// How a new booking is paid, and which unpaid payments prevent it.
@@ -283,6 +306,9 @@ pub struct Payment {
     /// `Some(true)` if staff have recorded that the driver got the cash after all.
     /// Needs feature level 4.
     pub is_cash_kept: Option<bool>,
+    /// The account that is invoiced in place of `payer`, if this is its share as a sponsor.
+    /// Needs feature level 4.
+    pub sponsor: Option<RiderId>,
 }
 
 impl Payment {
@@ -328,6 +354,7 @@ impl Payment {
             class,
             collection,
             currency,
+            sponsor: self.sponsor,
         }
     }
 }
@@ -546,6 +573,8 @@ pub enum Account {
     /// What wallets in other regions have paid for this one's rides, less the reverse.
     /// Needs feature level 4.
     Regions,
+    /// What the firm has paid of rides as their sponsor. Needs feature level 4.
+    Promotions,
 }
 
 impl Account {
@@ -567,6 +596,7 @@ impl Account {
             Self::Funding => "funding",
             Self::Terminals => "terminals",
             Self::Regions => "regions",
+            Self::Promotions => "promotions",
         }
     }
 }
@@ -605,6 +635,8 @@ pub enum AdjustmentKind {
     Reversal,
     /// The fare of a late ride was collected. Needs feature level 4.
     LateRide,
+    /// A sponsor has paid their share of a ride. Needs feature level 4.
+    Sponsor,
 }
 
 /// A change of a driver's money, other than by the end of a ride.

@@ -2,8 +2,8 @@
 //! and the tip, a search that begins again, and another time, place or class.
 
 use super::{cancel, check_searching, successor};
-use crate::pricing::fare;
 use crate::pricing::limit::Limit;
+use crate::pricing::{fare, sponsor};
 use proto::code::Refusal;
 use proto::record::Reason;
 use proto::record::command::BookingChanges;
@@ -82,8 +82,8 @@ fn link_generation(booking: &Booking, new: Option<&Passenger>) -> u32 {
     }
 }
 
-/// Gives an edited booking what staff cannot enter: the tracking links, the code of a delivery, and
-/// the rider's tip, unless that is above the limit for the new fare.
+/// Gives an edited booking what staff cannot enter: the tracking links, the code of a delivery, the
+/// sponsor, and the rider's tip, unless that is above the limit for the new fare.
 pub fn inherit(next: &mut Booking, old: &Booking) {
     next.replaces = Some(old.id);
     next.link_generation = link_generation(old, next.passenger());
@@ -101,8 +101,15 @@ pub fn inherit(next: &mut Booking, old: &Booking) {
     {
         new.proof = old.proof;
     }
+    let is_same_currency = next.quote.tariff.currency == old.quote.tariff.currency;
+    if next.quote.sponsor.is_none() && is_same_currency {
+        next.quote.sponsor = old.quote.sponsor;
+        let tip_minor = next.quote.tip_minor.map_or(0, u64::from);
+        let price_minor = next.reserve_minor.saturating_sub(tip_minor);
+        next.reserve_minor -= sponsor::share_minor(&next.quote, price_minor);
+    }
     if next.quote.tip_minor.is_none()
-        && next.quote.tariff.currency == old.quote.tariff.currency
+        && is_same_currency
         && Limit::of_tip(&next.quote).allows(old.quote.tip_minor)
     {
         next.quote.tip_minor = old.quote.tip_minor;

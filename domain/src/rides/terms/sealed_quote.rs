@@ -4,6 +4,7 @@
 use super::ride::{Journey, Ride, RideOption};
 use crate::geo::distance_m;
 use proto::record::pricing::fare::{Quote, Tariff};
+use proto::record::pricing::sponsor::{Sponsor, Voucher};
 use proto::record::rides::booking::Requirements;
 use proto::{Point, RiderId, WallMs};
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,8 @@ pub struct SealedQuote {
     pub surge_bp: u32,
     pub discount_bp: u32,
     pub until: WallMs,
+    /// The sponsor, and the key of the [voucher](Self::voucher). Needs feature level 4.
+    pub sponsor: Option<(Sponsor, u64)>,
 }
 
 impl SealedQuote {
@@ -40,7 +43,13 @@ impl SealedQuote {
             surge_bp,
             discount_bp,
             until,
+            sponsor: None,
         }
+    }
+
+    /// Returns what a booking uses up, if the quote has a sponsor.
+    pub(super) fn voucher(&self) -> Option<Voucher> {
+        self.sponsor.map(|(_, key)| Voucher { key, until: self.until })
     }
 
     /// Returns true if the quote holds for this booking. The types that may serve it too, and the

@@ -13,6 +13,7 @@ use proto::record::daybook::{Amounts, Row};
 use proto::record::payments::{Account, Accounts, BalanceChange, Charge, Failure, Method};
 use proto::record::payments::{PaymentState, RefundState, Signature};
 use proto::record::pricing::fare::{Extra, Quote, Tariff};
+use proto::record::pricing::sponsor::Sponsor;
 use proto::record::rides::booking::Terms;
 use proto::record::rides::trip::{Ended, Ending};
 use proto::record::wallet::WalletChange;
@@ -30,6 +31,8 @@ pub(super) struct Firm {
     pub(super) level: Level,
     pub(super) region: RegionId,
     pub(super) tariff: Tariff,
+    /// The sponsor of the next rides.
+    pub(super) sponsor: Option<Sponsor>,
     pub(super) now: WallMs,
     /// The number of the current ride.
     pub(super) ride: u64,
@@ -43,6 +46,7 @@ impl Firm {
             level,
             region: RegionId::FIRST,
             tariff,
+            sponsor: None,
             now: WallMs(0),
             ride: 0,
             archive: BTreeMap::new(),
@@ -135,7 +139,7 @@ impl Firm {
     /// Books the next ride, and gives it its driver.
     pub(super) fn assign(&mut self, method: Method) {
         self.ride += 1;
-        let quote = Quote { tariff: self.tariff, ..samples::quote() };
+        let quote = Quote { tariff: self.tariff, sponsor: self.sponsor, ..samples::quote() };
         let terms = Terms { quote, ..samples::terms_paid_by(method, 0) };
         self.does(samples::create_booking(booking_id(self.ride), ada(), terms));
         for command in samples::ride(&nth_offer(self.ride), self.trip_id()).into_iter().take(5) {

@@ -12,6 +12,7 @@ use proto::record::command::{Command, Entity, TripStep};
 use proto::record::payments::{Account, Adjustment, AdjustmentKind, BalanceChange, CashReceiver};
 use proto::record::payments::{Method, PastAdjustment, PaymentState, Returned};
 use proto::record::pricing::fare::{Bill, Tariff};
+use proto::record::pricing::sponsor::Sponsor;
 use proto::record::rides::trip::PastTrip;
 use rand::rngs::ChaCha8Rng;
 use rand::seq::IndexedRandom;
@@ -33,6 +34,8 @@ enum Holder {
     Terminal,
     Driver,
     Office,
+    /// The firm has paid it, as a sponsor.
+    Firm,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,6 +105,12 @@ impl Run {
     fn ride(&mut self) {
         let methods = [Method::Card, Method::Cash, Method::Wallet, Method::Account];
         self.method = *methods.choose(&mut self.rng).unwrap();
+        let sponsor = Sponsor {
+            account: samples::sponsor().account.filter(|_| self.rng.random()),
+            share_pct: self.rng.random_range(10..90),
+            max_minor: Some(self.rng.random_range(100..1_000)),
+        };
+        self.firm.sponsor = self.rng.random_ratio(1, 3).then_some(sponsor);
         self.firm.assign(self.method);
         let mut holder = Holder::Nobody;
         if self.rng.random_ratio(1, 5) {
@@ -122,10 +131,10 @@ impl Run {
         self.firm.release();
         // The lines of a fare are the tariff's matter, so the model takes them from the bill.
         let price = if let Some(Bill::Ride { fare, .. }) = self.firm.trip().bill {
-            let [total, tax, commission, extras] =
-                [fare.total_minor, fare.tax_minor, fare.platform_minor, fare.extras_minor]
+            let [subtotal, tax, commission, extras] =
+                [fare.subtotal_minor, fare.tax_minor, fare.platform_minor, fare.extras_minor]
                     .map(u64::cast_signed);
-            Price { total, tax, commission, extras }
+            self.without_share(Price { total: subtotal + tax + extras, tax, commission, extras })
         } else {
             self.with_tax(self.firm.tariff.cancel_fee_minor.into(), 0, 0)
         };
@@ -133,6 +142,20 @@ impl Run {
         self.sales.insert(self.firm.bill(), (sale, holder));
         let is_paid = self.rng.random();
         self.collect(self.firm.bill(), is_paid);
+    }
+
+    /// Notes what the sponsor of the current ride pays of its price, and returns the rest.
+    fn without_share(&mut self, price: Price) -> Price {
+        let Some(Sponsor { account, share_pct, max_minor }) = self.firm.sponsor else {
+            return price;
+        };
+        let share =
+            (price.total * i64::from(share_pct) / 100).min(max_minor.unwrap().cast_signed());
+        let [rest, share] = price.divide(share / self.step * self.step);
+        let holder = if account.is_some() { Holder::Invoice } else { Holder::Firm };
+        let sale = Sale { is_held: false, ..Sale::new(share) };
+        self.sales.insert(PaymentId::of_sponsor(self.firm.trip_id()), (sale, holder));
+        rest
     }
 
     /// Lets the provider decide, and notes who has the money if the payment is now paid.
@@ -261,7 +284,8 @@ impl Run {
             self.ride();
             let trip = self.firm.trip_id();
             let own = |run: &Self| {
-                Vec::from_iter(PaymentId::all_of(trip).filter(|id| run.sales.contains_key(id)))
+                let all = PaymentId::all_of(trip).chain([PaymentId::of_sponsor(trip)]);
+                Vec::from_iter(all.filter(|id| run.sales.contains_key(id)))
             };
             for _ in 0..ACTIONS_PER_RIDE {
                 let payment = *own(self).choose(&mut self.rng).unwrap();
@@ -332,6 +356,7 @@ impl Run {
             ("the account provider", account(Account::Provider), kept_by(Holder::Provider)),
             ("the account invoiced", account(Account::Invoiced), kept_by(Holder::Invoice)),
             ("the account terminals", account(Account::Terminals), kept_by(Holder::Terminal)),
+            ("the account promotions", account(Account::Promotions), kept_by(Holder::Firm)),
             ("the account transfers", account(Account::Transfers), 0),
             ("the wallet", firm.spent(), kept_by(Holder::Wallet)),
             ("the driver's balance", firm.owed(), owed),
@@ -364,7 +389,7 @@ fn books_daybook_statement_and_receipts_equal_the_model() {
         done.extend(run.done);
         holders.extend(run.sales.values().map(|(_, holder)| *holder));
     }
-    assert_eq!((Vec::from_iter(done), holders.len()), (ACTIONS.to_vec(), 7));
+    assert_eq!((Vec::from_iter(done), holders.len()), (ACTIONS.to_vec(), 8));
 }
 
 /// Without the feature `seeded-bugs`, no tax is kept.

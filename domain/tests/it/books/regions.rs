@@ -20,9 +20,14 @@ use samples::{booking_id, dee, nth_offer};
 
 /// Returns two regions that both have a ride which has started in the first.
 fn restored(method: Method, level: Level, seeded_bugs: SeededBugs) -> [Firm; 2] {
-    let [mut first, mut second] =
+    let [mut first, second] =
         [(); 2].map(|()| Firm::new(level, samples::quote().tariff, seeded_bugs));
     first.assign(method);
+    restore(first, second)
+}
+
+/// Starts the ride that the first region has assigned, and brings it to the second.
+pub(super) fn restore(mut first: Firm, mut second: Firm) -> [Firm; 2] {
     first.step(TripStep::Start { pin: None });
     (second.region, second.ride, second.now) = (RegionId::new(2).unwrap(), 1, first.now);
     let driver = Box::new(driver_copy(first.read(Key::Driver(dee())).unwrap()));

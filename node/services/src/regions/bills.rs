@@ -12,7 +12,7 @@ use domain::payments::{payment, wallet};
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
-use proto::record::payments::{Debit, PaymentState, SharedBill};
+use proto::record::payments::{Collection, Debit, PaymentState, SharedBill};
 use proto::record::rides::trip::{Earned, Ended};
 use proto::record::{Payment, Reason, Rider, Trip, TripState};
 use proto::rpc::{GetPayments, GetTrip, SettleBill, SettleTrip};
@@ -49,11 +49,15 @@ fn has_fee_for_ride(trip: &Trip, claimed: Ended) -> bool {
 
 /// Returns the region whose bill stands in place of the one that `from` has claimed. `trip` is the
 /// record of the region where it began, and is over.
-fn billed_in(trip: &Trip, from: RegionId) -> Option<RegionId> {
+fn billed_in(trip: &Trip, claimed: Ended, from: RegionId) -> Option<RegionId> {
     let last = trip.transitions.last()?;
     let is_billed_by_third =
         last.reason == Some(Reason::Settled) && trip.state == TripState::Completed;
-    let has_bill = payment::is_charged(trip) || is_billed_by_third;
+    // A sponsor has paid here even if the rider's part is 0, or is cash that was never reported.
+    let is_like_share =
+        |it: Earned| [Collection::Account, Collection::Promotion].contains(&it.collection);
+    let has_share = payment::is_sponsored(trip) && claimed.earned.is_some_and(is_like_share);
+    let has_bill = payment::is_charged(trip) || has_share || is_billed_by_third;
     Some(last.region).filter(|region| has_bill && *region != from)
 }
 
@@ -142,16 +146,15 @@ impl RegionService {
         from: RegionId,
     ) -> Result<BillAnswer, Refusal> {
         if trip.late_ride.is_some() && claimed.state == TripState::Completed {
-            let late = PaymentId::of_late_ride(trip.id);
-            let read = GetPayments { slot: late.slot(), payments: vec![late] };
-            let found = self.router.send(read, self.context()).await.result?.pop();
-            let state = found.map(|it| it.payment.state);
-            if state == Some(PaymentState::Paid) {
+            let payments = vec![PaymentId::of_late_ride(trip.id), PaymentId::of_sponsor(trip.id)];
+            let read = GetPayments { slot: trip.id.slot(), payments };
+            let found = self.router.send(read, self.context()).await.result?;
+            if found.iter().any(|it| it.payment.state == PaymentState::Paid) {
                 return Ok(BillAnswer::BilledIn(Some(trip.region)));
             }
-            if state.is_some_and(|it| !it.is_settled()) {
-                let waive =
-                    SettleBill { payment: late, minor: 0, idempotency: None, extras_minor: None };
+            for open in found.iter().filter(|it| !it.payment.state.is_settled()) {
+                let payment = open.payment.id;
+                let waive = SettleBill { payment, minor: 0, idempotency: None, extras_minor: None };
                 self.router.send(waive, self.context()).await.result?;
             }
         }
@@ -159,7 +162,7 @@ impl RegionService {
             let intent = return_fee(&*self.router, self.context(), PaymentId::of(trip.id)).await?;
             return Ok(intent.map_or(BillAnswer::BilledIn(None), BillAnswer::FeeRefunded));
         }
-        Ok(BillAnswer::BilledIn(billed_in(trip, from)))
+        Ok(BillAnswer::BilledIn(billed_in(trip, claimed, from)))
     }
 
     /// Answers a question of the region `from`. `None` if that must ask again.

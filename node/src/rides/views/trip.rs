@@ -6,6 +6,7 @@ use super::{destination, place};
 use crate::city_views::{country, distance_unit, seller, zone_name};
 use crate::payments::views::{payment_status, review_reason};
 use crate::people::views::{initiator, mean, vehicle};
+use crate::pricing::sponsors;
 use crate::pricing::views::fare_lines;
 use crate::rides::car::Approach;
 use domain::payments::bill;
@@ -204,6 +205,7 @@ pub(crate) fn trip_with(
         taximeter: domain::pricing::fare::has_taximeter(&trip.quote),
         fixed_minor: trip.quote.set_price_minor(),
         tip_minor: trip.quote.tip_minor,
+        sponsor: trip.quote.sponsor.map(sponsors::view),
         trip_id: trip.id,
         share: trip.spec.sharing == SharingMode::Riders,
         next_ride: trip.after.is_some(),
@@ -393,8 +395,8 @@ fn raise(relation: Relation, reply: &PaymentReply) -> Option<api::Raise> {
     })
 }
 
-/// Returns the receipt of a trip, or `TRIP_NOT_OVER`. `payments` are those of its bill, its raises
-/// and its late tip, as far as they exist. A driver sees no refunds.
+/// Returns the receipt of a trip, or `TRIP_NOT_OVER`. `payments` are those of its bill, its raises,
+/// its late tip and its sponsor, as far as they exist. A driver sees no refunds.
 pub(crate) fn receipt(
     reader: Reader,
     trip: Trip,
@@ -426,6 +428,11 @@ pub(crate) fn receipt(
     let parts = ride.and_then(|it| it.payment.breakdown).or_else(|| Some(trip.bill?.breakdown()));
     let private = ride.filter(|_| relation != Relation::Driver);
     let parts = private.and_then(|it| bill::final_parts(&it.payment, refunds.as_ref())).or(parts);
+    let share = find(PaymentId::of_sponsor(trip.id));
+    let share_parts = share.and_then(|it| bill::final_parts(&it.payment, it.refunds.as_ref()));
+    let share_platform_minor = share_parts.map_or(0, |it| it.platform_minor);
+    let paid_share = share.filter(|it| it.payment.state == PaymentState::Paid);
+    let share_driver_minor = paid_share.map_or(0, |it| it.payment.driver_minor);
     let (first_status, payment_id) = first_payment(&trip);
     let status = ride.map_or(first_status, |it| payment_status(it.payment.state));
     Ok(api::Receipt {
@@ -448,8 +455,11 @@ pub(crate) fn receipt(
         refunded_minor: refunds.map_or(0, |it| it.refunded_minor),
         raises: payments.iter().filter_map(|it| raise(relation, it)).collect(),
         tax_minor: parts.unwrap_or_default().tax_minor,
-        platform_fee_minor: parts.filter(|_| !for_rider).map(|it| it.platform_minor),
-        driver_minor: driver_minor.filter(|_| !for_rider),
+        platform_fee_minor: parts
+            .filter(|_| !for_rider)
+            .map(|it| it.platform_minor + share_platform_minor),
+        driver_minor: driver_minor.filter(|_| !for_rider).map(|it| it + share_driver_minor),
+        sponsor_payment_id: share.map(|it| it.payment.id),
         currency: trip.quote.tariff.currency.to_string(),
         payment_method: payment_method(private.map_or(trip.collection, |it| it.payment.paid_by())),
         payment_status: visible_status(relation, &trip, status),
@@ -473,6 +483,8 @@ pub(crate) fn past_trip(
     payment: Option<Payment>,
 ) -> api::PastTrip {
     let full = full.and_then(|trip| Some(visible_trip(reader, DataKind::Accounts, trip).ok()?.1));
+    let share = full.as_ref().and_then(|trip| trip.bill?.sponsored());
+    let share_driver_minor = share.map_or(0, |it| it.parts.driver_minor(it.minor));
     let (from, to) = full.map_or((None, None), |trip| (Some(trip.pickup), trip.destination));
     let address = |place: Option<Place>| place.map(|it| it.address).filter(|it| !it.is_empty());
     let PastTrip { trip, booking, ended, pickup, destination, at, earned, .. } = driven;
@@ -490,7 +502,7 @@ pub(crate) fn past_trip(
         ended_at_ms: at.0,
         cash_paid: earned.and_then(|earned| earned.collection.cash_paid()),
         total_minor,
-        driver_minor,
+        driver_minor: driver_minor.map(|it| it + share_driver_minor),
         payment_method: earned.and_then(|earned| payment_method(earned.collection)),
         currency: earned.map(|earned| earned.currency.to_string()),
     }

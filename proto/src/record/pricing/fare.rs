@@ -1,6 +1,7 @@
 //! Prices and charges. Money is in minor units of its currency (cents). Shares and multipliers are
 //! in basis points: 10,000 is one.
 
+use super::sponsor::{Sponsor, SponsorShare};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
@@ -214,6 +215,8 @@ pub struct Quote {
     pub is_accepted: bool,
     /// The [baseline](Self::baseline), if staff or the driver have changed the quote since.
     pub original: Option<Baseline>,
+    /// Who pays a share of the ride. `total_minor` includes that. Needs feature level 4.
+    pub sponsor: Option<Sponsor>,
 }
 
 /// The expected length of a ride, from its pickup over its stops to its destination.
@@ -250,7 +253,8 @@ impl Quote {
     }
 }
 
-/// A fare, line by line. The total is the subtotal, the tax, the extras and the tip.
+/// A fare, line by line. The total is the subtotal, the tax, the extras and the tip, less the
+/// sponsor's share.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fare {
     pub base_minor: u64,
@@ -284,6 +288,8 @@ pub struct Fare {
     pub tip_minor: u64,
     /// Whether the lines include the tax.
     pub tax_included: bool,
+    /// Needs feature level 4.
+    pub sponsored: Option<SponsorShare>,
 }
 
 impl Fare {
@@ -384,6 +390,16 @@ impl Breakdown {
     pub const fn driver_minor(self, total_minor: u64) -> u64 {
         total_minor - self.tax_minor - self.platform_minor
     }
+
+    /// Returns what is left without the parts of a share.
+    #[must_use]
+    pub const fn less(self, share: Self) -> Self {
+        Self {
+            tax_minor: self.tax_minor - share.tax_minor,
+            platform_minor: self.platform_minor - share.platform_minor,
+            extras_minor: self.extras_minor - share.extras_minor,
+        }
+    }
 }
 
 impl Bill {
@@ -395,11 +411,17 @@ impl Bill {
         }
     }
 
+    /// Returns what a sponsor pays beside the total. A fee is the rider's alone.
+    pub const fn sponsored(&self) -> Option<SponsorShare> {
+        if let Self::Ride { fare, .. } = self { fare.sponsored } else { None }
+    }
+
     /// Returns the parts of the total. A fee has no commission.
     pub fn breakdown(&self) -> Breakdown {
         match *self {
             Self::Ride { fare: Fare { tax_minor, platform_minor, extras_minor, .. }, .. } => {
-                Breakdown { tax_minor, platform_minor, extras_minor }
+                let sponsored = self.sponsored().map(|it| it.parts).unwrap_or_default();
+                Breakdown { tax_minor, platform_minor, extras_minor }.less(sponsored)
             }
             Self::Cancellation { tax_minor, .. } | Self::NoShow { tax_minor, .. } => {
                 Breakdown { tax_minor: tax_minor.unwrap_or(0), ..Breakdown::default() }
@@ -407,7 +429,7 @@ impl Bill {
         }
     }
 
-    /// Returns what the driver receives.
+    /// Returns what the driver receives of the total.
     pub fn driver_minor(&self) -> u64 {
         self.breakdown().driver_minor(self.total_minor())
     }

@@ -6,6 +6,7 @@ use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::{Card, Method, PaymentTerms};
 use crate::record::people::vehicle::{Capabilities, VehicleTypes};
 use crate::record::pricing::fare::Quote;
+use crate::record::pricing::sponsor::Voucher;
 use crate::record::{Attempt, CityId, Initiator, Phone, Place, Reason, VehicleType};
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
@@ -152,6 +153,8 @@ pub struct Terms {
     pub schedule: Option<Schedule>,
     pub variants: Variants,
     pub preassigned: Option<PreassignedDriver>,
+    /// What the booking uses up, if its sponsor comes from a quote. Needs feature level 4.
+    pub voucher: Option<Voucher>,
 }
 
 /// All that the rider's partition needs to create a booking.
@@ -394,6 +397,7 @@ impl Booking {
             schedule,
             variants,
             preassigned,
+            voucher: _,
         } = terms;
         Self {
             id,

@@ -3,6 +3,7 @@
 use crate::ids::{BookingId, DriverId, RiderId, TripId};
 use crate::record::payments::{AllowanceUsed, Card, Earning, Unpaid};
 use crate::record::people::party::{Ban, Profile, Rating};
+use crate::record::pricing::sponsor::Voucher;
 use crate::record::wallet::Wallet;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
@@ -55,6 +56,8 @@ pub struct Rider {
     pub lost_trips: Option<Vec<(TripId, WallMs)>>,
     /// `None` if the rider sees all their rides. Needs feature level 4.
     pub history_start: Option<Box<HistoryStart>>,
+    /// The vouchers that the rider has used lately. Needs feature level 4.
+    pub used_vouchers: Option<Vec<Voucher>>,
 }
 
 /// When somebody opened a caller's record with nothing but its phone. They may not be the caller,

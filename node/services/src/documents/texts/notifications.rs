@@ -75,7 +75,7 @@ macro_rules! ride {
          Fare: {?fare}\nBase fare: {?base}\nDistance: {?distance}\nTime: {?time}\nPauses: {?pauses}\n\
          Surge: {?surge}\nDiscount for sharing: -{?discount}\nUp to the minimum fare: {?minimum}\n\
          Waiting: {?waiting}\nRounding: {?rounding}\n\
-         Tax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\n\
+         Tax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\nPaid by a sponsor: -{?sponsor}\n\
          Total: {billed}, with {tax} tax at {tax_rate} %\nReduced by the office: -{?reduction}\n\
          Tax after the reduction: {?reduced_tax}\n\n"
     };
@@ -84,7 +84,7 @@ macro_rules! ride {
          किराया: {?fare}\nमूल किराया: {?base}\nदूरी: {?distance}\nसमय: {?time}\nठहराव: {?pauses}\n\
          सर्ज: {?surge}\nशेयरिंग की छूट: -{?discount}\nन्यूनतम किराए तक: {?minimum}\n\
          इंतज़ार: {?waiting}\nराउंड ऑफ़: {?rounding}\n\
-         टैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\n\
+         टैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\nप्रायोजक ने चुकाया: -{?sponsor}\n\
          कुल: {billed}, जिसमें {tax_rate} % की दर से {tax} टैक्स है\nबिल में कटौती: -{?reduction}\n\
          कटौती के बाद टैक्स: {?reduced_tax}\n\n"
     };
@@ -93,7 +93,7 @@ macro_rules! ride {
          Preço: {?fare}\nBandeirada: {?base}\nDistância: {?distance}\nTempo: {?time}\nPausas: {?pauses}\n\
          Procura elevada: {?surge}\nDesconto de partilha: -{?discount}\nAté ao preço mínimo: {?minimum}\n\
          Espera: {?waiting}\nArredondamento: {?rounding}\n\
-         IVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\n\
+         IVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\nPago por um patrocinador: -{?sponsor}\n\
          Total: {billed}, com {tax} de IVA a {tax_rate} %\nRedução: -{?reduction}\n\
          IVA após a redução: {?reduced_tax}\n\n"
     };
