@@ -353,6 +353,12 @@ impl Store {
         inspect(&self.partitions, key.slot(), |machine| machine.cloned(key)).ok()?
     }
 
+    /// Returns the drivers whom the rider of a booking never gets, from the local replica.
+    pub(crate) fn avoided_drivers(&self, booking: BookingId) -> Vec<DriverId> {
+        let read = |machine: &Machine| Some(machine.avoided_drivers(booking));
+        inspect(&self.partitions, booking.slot(), read).ok().flatten().unwrap_or_default()
+    }
+
     /// Returns the keys with unfinished work in a partition, from the local replica.
     pub(crate) fn read_open_work(&self, group: GroupId) -> Vec<Vec<u8>> {
         let mut keys = Vec::new();

@@ -17,21 +17,32 @@ use proto::record::logins::{Generation, Logins, Person};
 use proto::record::notifications::Contacts;
 use proto::record::people::party::Party;
 use proto::record::regions::{Part, PersonCopy};
+use proto::record::rides::rider::Avoided;
 use proto::record::{Driver, Profile, Rider};
 use proto::{Code, WallMs, codec};
 use std::cmp::{Ordering, max_by_key};
 use std::iter::zip;
 
-fn details(external_id: Option<String>, name: String, profile: &Profile) -> Part {
+fn details(
+    external_id: Option<String>,
+    name: String,
+    profile: &Profile,
+    avoided: Option<Vec<Avoided>>,
+) -> Part {
     let Profile { phone, pin, locale, quiet_ride, account: _, daily_allowance_minor: _, licence } =
         profile.clone();
-    Part::Details { external_id, name, phone, pin, locale, quiet_ride, licence }
+    Part::Details { external_id, name, phone, pin, locale, quiet_ride, licence, avoided }
 }
 
 /// Returns the parts that are in a rider's record.
 pub fn rider_parts(rider: &Rider) -> [Part; 4] {
     [
-        details(rider.external_id.clone(), rider.name.clone(), &rider.profile),
+        details(
+            rider.external_id.clone(),
+            rider.name.clone(),
+            &rider.profile,
+            rider.avoided.clone(),
+        ),
         Part::Standing {
             account: rider.profile.account,
             daily_allowance_minor: rider.profile.daily_allowance_minor,
@@ -45,7 +56,7 @@ pub fn rider_parts(rider: &Rider) -> [Part; 4] {
 /// Returns the parts that are in a driver's record.
 pub fn driver_parts(driver: &Driver) -> [Part; 4] {
     [
-        details(driver.external_id.clone(), driver.name.clone(), &driver.profile),
+        details(driver.external_id.clone(), driver.name.clone(), &driver.profile, None),
         Part::Vehicle(driver.city, driver.vehicle.clone()),
         Part::Kyc(driver.kyc.clone()),
         Part::Ban(driver.ban.clone()),
@@ -63,6 +74,13 @@ pub fn login_part(logins: Option<&Logins>) -> Part {
     let devices = logins.map(|logins| logins.devices.clone()).unwrap_or_default();
     let generation = logins.map(|logins| logins.generation).unwrap_or_default();
     Part::Logins { generation, devices }
+}
+
+/// Removes from a copy what the previous release cannot read.
+pub fn for_previous_level(copy: &mut PersonCopy) {
+    if let Some((_, Part::Details { avoided, .. })) = copy.parts.first_mut() {
+        *avoided = None;
+    }
 }
 
 /// Returns the generation of a part with logins, and 0 for all other parts.
@@ -124,8 +142,8 @@ pub fn has_updates(ours: Option<&PersonCopy>, theirs: &PersonCopy, now: WallMs) 
 /// Sets a part that is in a rider's record.
 pub fn set_in_rider(rider: &mut Rider, part: Part) {
     match part {
-        Part::Details { external_id, name, phone, pin, locale, quiet_ride, licence } => {
-            (rider.external_id, rider.name) = (external_id, name);
+        Part::Details { external_id, name, phone, pin, locale, quiet_ride, licence, avoided } => {
+            (rider.external_id, rider.name, rider.avoided) = (external_id, name, avoided);
             rider.profile = Profile { phone, pin, locale, quiet_ride, licence, ..rider.profile };
         }
         Part::Standing { account, daily_allowance_minor, tier } => {
@@ -153,7 +171,7 @@ pub fn set_in_driver(
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     match part {
-        Part::Details { external_id, name, phone, pin, locale, quiet_ride, licence } => {
+        Part::Details { external_id, name, phone, pin, locale, quiet_ride, licence, .. } => {
             (driver.external_id, driver.name) = (external_id, name);
             driver.profile = Profile { phone, pin, locale, quiet_ride, licence, ..driver.profile };
         }

@@ -254,11 +254,13 @@ impl DispatchActor {
         let base_policy = self.env.policy.load().of(&booking);
         let zone =
             base_policy.queue_zones.at(self.env.scope_of(self.id.slot()), booking.pickup.point);
+        let mut asked = AskedDrivers::of(&booking);
+        asked.exclude(&self.store.avoided_drivers(self.id));
         let start = InitialState {
             age_ms,
             ride_ms: booking.quote.estimate.map_or(0, |it| u64::from(it.duration_s) * 1_000),
             attempt: booking.attempt,
-            asked: AskedDrivers::of(&booking),
+            asked,
             pending: booking::pending(&booking).cloned().collect(),
             options: DispatchOptions {
                 is_replacement: booking.replaces.is_some(),
@@ -311,6 +313,10 @@ impl DispatchActor {
         let is_offer_delivered = matches!(event, Event::HoldCompleted(_, Some(HoldResponse::Held)));
         let has_timed_out = matches!(&event, Event::SearchCompleted(found) if found.partial)
             || matches!(event, Event::ClaimCompleted(_, None) | Event::HoldCompleted(_, None));
+        if matches!(event, Event::OfferRecorded(_, None)) {
+            // The rider may avoid this driver since the search began.
+            running.dispatch.exclude(&self.store.avoided_drivers(self.id));
+        }
         running.dispatch.step(now, event, &mut effects);
         // Permits limit how many new bookings this node works on. A booking that only waits for a
         // free car causes no work, so it returns its permit. But it keeps the permit if it waits

@@ -128,7 +128,9 @@ impl ReassignActor {
             may_replace: may_replace(&policy, self.env.scope_of(self.id.slot()), &booking),
             changes: u16::try_from(reassign::changes(&booking)).unwrap_or(u16::MAX),
             attempt: booking.attempt,
-            passed_over: reassign::passed_over(&booking).collect(),
+            passed_over: reassign::passed_over(&booking)
+                .chain(self.store.avoided_drivers(self.id))
+                .collect(),
             pending: pending(&booking).next().cloned(),
             window_ms: window_ms(&policy, driven_ms),
             is_next: trip.after.is_some() && is_for_now,

@@ -172,6 +172,9 @@ pub struct Rider {
     /// accepted, in minor units. With `null`, the tariff's allowance applies.
     #[serde(default)]
     pub daily_allowance_minor: Option<u32>,
+    /// The drivers whom the rider never gets by their own wish, oldest first.
+    #[serde(default, with = "text::list")]
+    pub avoided_driver_ids: Vec<DriverId>,
     /// What the rider has in their wallet, for each currency in use.
     #[serde(default)]
     pub balances: Vec<crate::WalletBalance>,
@@ -447,6 +450,25 @@ pub struct NewBan {
     pub for_s: u32,
     /// The reason.
     pub reason: Option<Line>,
+}
+
+/// A driver whom a rider never gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AvoidDriver {
+    /// The driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// False takes them off the rider's list again.
+    pub avoid: bool,
+}
+
+/// A driver's wish never to get a rider again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AvoidRider {
+    /// False withdraws the wish.
+    pub avoid: bool,
 }
 
 /// A person who was erased.

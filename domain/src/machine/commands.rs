@@ -9,7 +9,7 @@ use crate::payments::payment::{self, Settlement};
 use crate::payments::raise::Raise;
 use crate::payments::{split, wallet};
 use crate::people::strikes::{self, Penalty};
-use crate::people::{profile, rating};
+use crate::people::{avoided, profile, rating};
 use crate::rides::booking::{self, reassign, transfer};
 use crate::rides::{driver, rider, street};
 use proto::record::command::{CarLocation, Command, Entity, Outcome};
@@ -47,6 +47,7 @@ impl Machine {
                 self.replace_booking(at, booking, replacement, draft, effects)
             }
             Command::OfferStart { offer, attempts } => {
+                self.check_not_avoided(&offer)?;
                 self.update_booking(at, offer.booking, effects, |booking, events| {
                     booking::offer_start(booking, &offer, &attempts, events)
                 })
@@ -96,6 +97,7 @@ impl Machine {
                 self.open_booking(at, booking, is_served, effects)
             }
             Command::Reassign { offer, max, rest_ms } => {
+                self.check_not_avoided(&offer)?;
                 let id = offer.booking;
                 let booking = self.bookings.get(&id).ok_or(Code::BookingNotFound)?;
                 let trip = booking.trip.and_then(|id| self.trips.get(&id)).cloned();
@@ -105,6 +107,7 @@ impl Machine {
                 })
             }
             Command::Assign { booking, offer, driver, trip, card, after, rules } => {
+                self.end_avoided_offer(at, booking, offer, effects)?;
                 let command = Assign { booking, offer, driver, trip, card, after, rules };
                 self.assign(at, command, effects)
             }
@@ -368,6 +371,9 @@ impl Machine {
                 })
             }
             Command::ErasePassenger { booker, numbers } => self.erase_passenger(booker, &numbers),
+            Command::SetAvoided { rider, entry, is_avoided } => {
+                self.update_rider(rider, |rider| avoided::set(rider, entry, is_avoided))
+            }
             Command::Erase { party, repeats } => self.erase(at, party, repeats, effects),
             Command::MergePerson { copy } => self.merge_person(at, *copy, effects),
             Command::SetCopyCursor { slot, region, cursor } => {

@@ -9,6 +9,7 @@
 //! exceptions: a wrong start code uses up one try, and a late step on a cancelled trip marks the
 //! ride as one to settle.
 
+mod avoided;
 mod commands;
 mod correction;
 mod daybook;

@@ -367,6 +367,11 @@ impl Dispatch {
         self.trace.searches()
     }
 
+    /// Asks none of these drivers from now on.
+    pub fn exclude(&mut self, drivers: &[DriverId]) {
+        self.asked.exclude(drivers);
+    }
+
     /// Returns the drivers to skip in a queue, such as an airport's, because this booking has
     /// already asked them. A driver who let the offer expire gets another turn only if no other
     /// driver is left.

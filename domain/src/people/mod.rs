@@ -1,5 +1,6 @@
 //! The details of riders and drivers, their ratings, automatic bans, and the search for people.
 
+pub mod avoided;
 pub mod erasure;
 pub mod passengers;
 pub mod profile;

@@ -51,6 +51,7 @@ pub fn new_rider(
         wallet: Wallet::default(),
         history_start: None,
         used_vouchers: None,
+        avoided: None,
     }
 }
 

@@ -55,6 +55,7 @@ pub fn check_command(command: &Command) -> Result<(), Code> {
             | Command::ChangeRider { .. }
             | Command::BanRider { .. }
             | Command::SetCard { .. }
+            | Command::SetAvoided { .. }
             | Command::FundWallet { .. }
             | Command::ChangeContacts { .. }
             | Command::AddNote { .. }

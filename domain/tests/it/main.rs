@@ -2,6 +2,7 @@
 //! linked once.
 #![expect(clippy::unwrap_used, reason = "an unreadable record or script must fail its test")]
 
+mod avoided;
 mod bills;
 mod books;
 mod daybook;

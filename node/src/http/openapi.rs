@@ -32,6 +32,8 @@ endpoints! {
     ReadRider: RiderNotFound;
     ChangeRider: RiderNotFound TooManyRevocations RecordChanged KeyReused;
     ChangeDriver: DriverNotFound TooManyRevocations DriverBusy RecordChanged KeyReused;
+    AvoidDriver: RiderNotFound KeyReused;
+    AvoidRider: TripNotFound RiderNotFound;
     ChangeRiderContacts: RiderNotFound KeyReused;
     ChangeDriverContacts: DriverNotFound KeyReused;
     Quote: BadCoordinate NotServed CityClosed RideTooLong;

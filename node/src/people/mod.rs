@@ -1,5 +1,6 @@
 //! Riders and drivers: registration, details, verification, bans, ratings, notes and erasure.
 
+mod avoided;
 pub(crate) mod eligibility;
 pub(crate) mod erasure;
 mod notes;
@@ -39,6 +40,8 @@ pub(crate) fn routes() -> Routes {
         parties::go_online,
         parties::go_offline,
         ratings::rate,
+        avoided::avoid_driver,
+        avoided::avoid_rider,
         notes::rider_notes,
         notes::add_rider_note,
         notes::driver_notes,

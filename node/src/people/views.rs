@@ -33,6 +33,7 @@ pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal>
     reader.require_owner(DataKind::Dispatch, Party::Rider(rider.id))?;
     let balances = wallet_balances(&rider.wallet);
     let version = versions::text(domain::versions::of_rider(&rider));
+    let avoided_driver_ids = domain::people::avoided::by_rider(&rider).collect();
     let Rider { id, external_id, name, active, profile, ban, tier, rating, card, unpaid, .. } =
         rider;
     let payment_ids = |is_wanted: fn(Standing) -> bool| {
@@ -59,6 +60,7 @@ pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal>
             matches!(it, Standing::Waiting | Standing::UncheckedCash | Standing::Raise)
         }),
         daily_allowance_minor: profile.daily_allowance_minor,
+        avoided_driver_ids,
         balances,
     })
 }

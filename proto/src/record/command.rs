@@ -29,7 +29,7 @@ use super::pricing::surge::SurgeTable;
 use super::regions::{CopyCursor, DormantRides, PersonCopy};
 use super::rides::booking::{Booking, BookingDraft, Offer};
 use super::rides::driver::Kyc;
-use super::rides::rider::OwedRating;
+use super::rides::rider::{Avoided, OwedRating};
 use super::rides::trail::{LivePosition, TrailPiece};
 use super::rides::trip::{DriverCard, Ended, PickupObservation};
 use super::wallet::{Share, WalletChange};
@@ -740,6 +740,12 @@ commands! {
         /// The ways in which their number may have been written.
         numbers: Vec<Phone>,
     } => Key::Rider(*booker);
+    /// Keeps a rider and a driver apart, or ends that. Needs feature level 4.
+    SetAvoided {
+        rider: RiderId,
+        entry: Avoided,
+        is_avoided: bool,
+    } => Key::Rider(*rider);
 }
 
 impl Command {
@@ -755,6 +761,7 @@ impl Command {
                 | Self::BanDriver { .. }
                 | Self::SetKyc { .. }
                 | Self::SetCard { .. }
+                | Self::SetAvoided { .. }
                 | Self::ChangeContacts { .. }
                 | Self::ChangeLogins { .. }
                 | Self::ChangeBooking { .. }

@@ -5,6 +5,7 @@ use super::notifications::{Contact, Device};
 use super::payments::Card;
 use super::people::party::{Pin, Tombstone};
 use super::rides::driver::Kyc;
+use super::rides::rider::Avoided;
 use super::{Ban, Booking, CityId, Phone, Vehicle};
 use crate::ids::RegionId;
 use crate::units::WallMs;
@@ -24,6 +25,8 @@ pub enum Part {
         quiet_ride: bool,
         /// See [`Profile::licence`](super::Profile::licence).
         licence: Option<String>,
+        /// See [`Rider::avoided`](super::Rider::avoided). Needs feature level 4.
+        avoided: Option<Vec<Avoided>>,
     },
     /// What only staff set for a rider. It is a part of its own, so that the rider's own changes
     /// cannot undo it.

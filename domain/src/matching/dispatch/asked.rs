@@ -40,10 +40,15 @@ impl AskedDrivers {
             asked.offers += 1;
             asked.has_refused |= *state == OfferState::Declined;
         }
-        for driver in &booking.passed_over {
-            all.0.entry(*driver).or_default().has_refused = true;
-        }
+        all.exclude(&booking.passed_over);
         all
+    }
+
+    /// Treats some drivers as if they had declined.
+    pub fn exclude(&mut self, drivers: &[DriverId]) {
+        for driver in drivers {
+            self.0.entry(*driver).or_default().has_refused = true;
+        }
     }
 
     /// Returns drivers who have each declined one offer.

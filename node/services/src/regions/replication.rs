@@ -84,7 +84,7 @@ struct Peer {
     region: RegionId,
     /// The id of its cluster.
     cluster: u64,
-    takes_rides: bool,
+    is_at_level_4: bool,
 }
 
 /// How far a region has one partition, as its leader knows it.
@@ -234,12 +234,12 @@ impl RegionService {
                 // A region below feature level 4 refuses that.
                 Err(ReplicationError::NoResponse(RegionCallError::BadRequest(_))) => {}
                 response => {
-                    return Ok(Peer { region, cluster: response?.cluster, takes_rides: true });
+                    return Ok(Peer { region, cluster: response?.cluster, is_at_level_4: true });
                 }
             }
         }
         let cluster = self.exchange(region, Copies::People(Vec::new())).await?.cluster;
-        Ok(Peer { region, cluster, takes_rides: false })
+        Ok(Peer { region, cluster, is_at_level_4: false })
     }
 
     async fn send_people(&self, to: RegionId) {
@@ -318,7 +318,7 @@ impl RegionService {
         let now = self.clock.wall();
         // A region that begins to take rides gets the feed again, and so all rides.
         let withheld = self.store.table().regions_withheld_from(peer.region);
-        let filter = frozen_hash(&codec::encode(&withheld)) ^ u64::from(peer.takes_rides);
+        let filter = frozen_hash(&codec::encode(&withheld)) ^ u64::from(peer.is_at_level_4);
         progress.cursor = cursor_for(progress.cursor, peer.cluster, filter, now)?;
         for _ in 0..REQUESTS_PER_TURN_MAX {
             let sent = self.send_page(peer, live, progress.cursor.position).await?;
@@ -341,16 +341,19 @@ impl RegionService {
         live: &LiveRecords,
         after: u64,
     ) -> Result<Option<u64>, ReplicationError> {
-        let Peer { region: to, cluster, takes_rides } = peer;
+        let Peer { region: to, cluster, is_at_level_4 } = peer;
         let (mut people, mut rides) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         let mut last = None;
         for (position, person) in changed_people(live, after).take(PEOPLE_PER_REQUEST_MAX) {
             let copy = Machine::read_copy(person, |key| live.get(key).map(<[u8]>::to_vec))?;
-            let sent = copy.and_then(|copy| self.export_person(copy, to));
+            let mut sent = copy.and_then(|copy| self.export_person(copy, to));
+            if let Some(sent) = sent.as_mut().filter(|_| !is_at_level_4) {
+                domain::regions::for_previous_level(&mut sent.copy);
+            }
             bytes += codec::encode(&sent).len();
             people.extend(sent);
-            if takes_rides && let Some(own) = self.export_rides(live, person, to)? {
+            if is_at_level_4 && let Some(own) = self.export_rides(live, person, to)? {
                 bytes += codec::encode(&own).len();
                 rides.push(own);
             }

@@ -58,6 +58,9 @@ pub struct Rider {
     pub history_start: Option<Box<HistoryStart>>,
     /// The vouchers that the rider has used lately. Needs feature level 4.
     pub used_vouchers: Option<Vec<Voucher>>,
+    /// The drivers who get none of the rider's bookings, oldest first. `None` if there are none.
+    /// Needs feature level 4.
+    pub avoided: Option<Vec<Avoided>>,
 }
 
 /// When somebody opened a caller's record with nothing but its phone. They may not be the caller,
@@ -81,6 +84,14 @@ impl Rider {
     pub fn bookings(&self) -> impl Iterator<Item = BookingId> {
         self.active.iter().chain(&self.scheduled).chain(&self.beside).copied()
     }
+}
+
+/// A driver whom a rider never gets. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Avoided {
+    pub driver: DriverId,
+    /// Whether that is the driver's wish. The rider can then neither see nor remove it.
+    pub is_drivers_wish: bool,
 }
 
 /// A rider's last completed trip, and who has rated it.
