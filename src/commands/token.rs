@@ -65,6 +65,10 @@ pub(crate) enum TokenCommand {
         /// Role of the token's holder.
         #[arg(long, value_name = "ROLE")]
         role: Role,
+        /// Further roles of a gateway: dispatcher, support or accountant. A back end can then set
+        /// prices, refund or sponsor rides without a signing key.
+        #[arg(long, value_name = "ROLE,...", value_delimiter = ',', hide_possible_values = true)]
+        also: Vec<Role>,
         /// Id of the rider or driver (rdr_..., drv_...), or their external_id. For staff, the
         /// name that logs and histories show.
         #[arg(long, value_name = "ID", required_if_eq_any([("role", "rider"), ("role", "driver")]))]
@@ -115,7 +119,7 @@ impl SigningKeys {
             let subject = Some(command.into());
             let tenant = Some(PLATFORM.into());
             target.bearer.token =
-                Some(Secret(sign(&keys, role, subject, tenant, self.cluster, until_s)?));
+                Some(Secret(sign(&keys, (role, &[]), subject, tenant, self.cluster, until_s)?));
         }
         Ok(target)
     }
@@ -138,6 +142,8 @@ pub(super) enum TokenError {
     Sign(#[from] jsonwebtoken::errors::Error),
     #[error("--subject {0:?} is neither an id of this role (rdr_..., drv_...) nor an external_id")]
     Subject(String),
+    #[error("--also needs --role gateway, and takes only dispatcher, support and accountant")]
+    FurtherRoles,
 }
 
 /// Returns the file among the sources of keys. The variable may also name the URL of an issuer.
@@ -167,13 +173,29 @@ fn console_link(site: &str, token: &str) -> String {
 pub(crate) fn run(command: TokenCommand) -> ExitCode {
     let done = match command {
         TokenCommand::NewKey { keys, kid } => new_key(&keys, kid),
-        TokenCommand::Mint { keys, role, subject, tenant, cluster, hours, expires_at, link } => {
+        TokenCommand::Mint {
+            keys,
+            role,
+            also,
+            subject,
+            tenant,
+            cluster,
+            hours,
+            expires_at,
+            link,
+        } => {
             let in_hours = || {
                 let now_s = SystemClock::new().wall().0 / 1_000;
                 now_s.saturating_add(u64::from(hours) * 3_600)
             };
-            let token =
-                sign(&keys, role, subject, tenant, cluster, expires_at.unwrap_or_else(in_hours));
+            let token = sign(
+                &keys,
+                (role, &also),
+                subject,
+                tenant,
+                cluster,
+                expires_at.unwrap_or_else(in_hours),
+            );
             match link {
                 Some(site) => token.map(|token| console_link(&site, &token)),
                 None => token,
@@ -241,7 +263,7 @@ fn copy_permissions(file: &File, replaced: &Path) -> io::Result<()> {
 
 fn sign(
     path: &Path,
-    role: Role,
+    (role, also): (Role, &[Role]),
     subject: Option<String>,
     tenant: Option<String>,
     cluster: String,
@@ -250,6 +272,9 @@ fn sign(
     let named = subject.clone().unwrap_or_default();
     if auth::identity(proto::Scope::All, role, &named).is_err() {
         return Err(TokenError::Subject(named));
+    }
+    if also.iter().any(|other| role != Role::Gateway || other.of_staff().is_none()) {
+        return Err(TokenError::FurtherRoles);
     }
     let keys = auth::read_keys(path)?;
     let not_ours = || TokenError::NoSharedSecret(path.to_owned());
@@ -263,7 +288,15 @@ fn sign(
     let secret = URL_SAFE_NO_PAD.decode(secret).map_err(|_| not_ours())?;
     let header = Header { kid, ..Header::new(Algorithm::HS256) };
     let iat = auth::numeric_date(SystemClock::new().wall());
-    let claims = Claims { aud: cluster, role, sub: subject, tenant, iat, exp, nbf: None };
+    let claims = Claims {
+        aud: cluster,
+        roles: [&[role], also].concat(),
+        sub: subject,
+        tenant,
+        iat,
+        exp,
+        nbf: None,
+    };
     Ok(jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(&secret)?)?)
 }
 
@@ -279,7 +312,7 @@ mod tests {
         let mut keys = auth::read_keys(&path).unwrap();
         keys.push(serde_json::json!({ "kty": "RSA", "kid": "theirs", "n": "AQAB", "e": "AQAB" }));
         std::fs::write(&path, serde_json::json!({ "keys": keys }).to_string()).unwrap();
-        let token = sign(&path, Role::Gateway, None, None, "hansom".to_owned(), 1).unwrap();
+        let token = sign(&path, (Role::Gateway, &[]), None, None, "hansom".to_owned(), 1).unwrap();
         let header = jsonwebtoken::decode_header(&token).unwrap();
         assert_eq!(header.kid.as_deref(), Some("ours"));
     }

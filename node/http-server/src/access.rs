@@ -17,7 +17,7 @@ use axum::http::Method;
 use std::ops::BitOr;
 
 /// A set of roles. Operators are always allowed. Any other role must be listed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Roles(u8);
 
 pub const OPERATOR: Roles = Roles(0);
@@ -34,6 +34,10 @@ pub const STAFF: Roles = Roles(DISPATCHER.0 | SUPPORT.0 | ACCOUNTANT.0);
 impl Roles {
     pub(super) const fn contains(self, other: Self) -> bool {
         self.0 & other.0 == other.0
+    }
+
+    pub(super) const fn intersects(self, other: Self) -> bool {
+        self.0 & other.0 != 0
     }
 }
 

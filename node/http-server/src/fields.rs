@@ -31,7 +31,7 @@ pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Ref
         RiderChanges(it) if it.account.is_some() => OPERATOR, "set account";
         RiderChanges(it) if it.daily_allowance_minor.is_some()
             => OPERATOR, "set daily_allowance_minor";
-        RiderChanges(it) if it.tier.is_some() => OPERATOR, "set tier";
+        RiderChanges(it) if it.tier.is_some() => ACCOUNTANT, "set tier";
         NewDriver(it) if it.kyc_verified => GATEWAY, "set kyc_verified";
         NewDriver(it) if it.has_licence_number() => GATEWAY, "set licence_number";
         DriverChanges(it) if it.has_licence_number() => GATEWAY, "change licence_number";

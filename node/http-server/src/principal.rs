@@ -85,6 +85,11 @@ impl Principal {
         }
     }
 
+    const fn further_roles(&self) -> Roles {
+        // The empty set has the name of the operator, who needs no listing.
+        if let Proof::Token(token) = &self.proof { token.further_roles } else { OPERATOR }
+    }
+
     /// Returns whose records the request reaches: the party's if it has one, or else the sender's.
     pub const fn identity(&self) -> Identity {
         match self.party {
@@ -192,7 +197,9 @@ impl Principal {
 
     /// Returns true if the sender has one of the roles, and so has the party for whom they act.
     pub const fn has_role(&self, roles: Roles) -> bool {
-        roles.contains(self.sender().role().0) && roles.contains(self.identity().role().0)
+        let is_senders =
+            roles.contains(self.sender().role().0) || roles.intersects(self.further_roles());
+        is_senders && (self.party.is_none() || roles.contains(self.identity().role().0))
     }
 
     /// Fails with `FORBIDDEN` unless [`Self::has_role`]. `action` completes "the role … may not".
@@ -201,7 +208,7 @@ impl Principal {
             return Ok(());
         }
         let (role, name) = self.sender().role();
-        let why = if roles.contains(role) {
+        let why = if roles.contains(role) || roles.intersects(self.further_roles()) {
             format!("a request that names a {} may not {action}", self.identity().role().1)
         } else {
             format!("the role {name} may not {action}")

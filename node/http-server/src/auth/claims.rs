@@ -2,6 +2,7 @@
 //! differently.
 
 use super::{Identity, Role, StaffRole, TokenError};
+use crate::access::Roles;
 use clap::ValueEnum as _;
 use clap::builder::NonEmptyStringValueParser;
 use proto::{DriverId, RiderId, Scope};
@@ -120,9 +121,14 @@ impl TokenRules {
         }
     }
 
-    /// Returns the holder of a token with these claims.
-    pub(super) fn identity(&self, scope: Scope, claims: &Value) -> Result<Identity, TokenError> {
-        identity(scope, self.role(claims)?, self.subject(claims))
+    /// Returns the holder of a token with these claims, and the roles of staff that it has as well.
+    pub(super) fn identity(
+        &self,
+        scope: Scope,
+        claims: &Value,
+    ) -> Result<(Identity, Roles), TokenError> {
+        let (role, further) = self.roles(claims)?;
+        Ok((identity(scope, role, self.subject(claims))?, further))
     }
 
     /// Returns the name of the tenant, if the token has one.
@@ -135,27 +141,31 @@ impl TokenRules {
         self.auth_subject_claim.find(claims).and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// Returns the role in the claim. Issuers list roles of other systems beside it.
-    fn role(&self, claims: &Value) -> Result<Role, TokenError> {
+    /// Returns the role in the claim. Issuers list roles of other systems beside it. Only a gateway
+    /// can have further roles, because no person may combine those of staff.
+    fn roles(&self, claims: &Value) -> Result<(Role, Roles), TokenError> {
         let texts = match self.auth_role_claim.find(claims) {
             Some(Value::Array(texts)) => texts.as_slice(),
             Some(text) => std::slice::from_ref(text),
             None => &[],
         };
         let named = || texts.iter().filter_map(|text| Role::deserialize(text).ok());
-        let mut roles = named().filter(|role| self.auth_roles.contains(role));
-        let Some(role) = roles.next() else {
+        let allowed = || named().filter(|role| self.auth_roles.contains(role));
+        let Some(role) = allowed().find(|role| *role == Role::Gateway).or_else(|| allowed().next())
+        else {
             let missing = || match named().next() {
                 Some(role) => TokenError::RoleNotAllowed(role),
                 None => TokenError::NoRole(self.auth_role_claim.to_string()),
             };
-            return self.auth_role_default.ok_or_else(missing);
+            return Ok((self.auth_role_default.ok_or_else(missing)?, Roles::default()));
         };
-        if roles.all(|other| other == role) {
-            Ok(role)
-        } else {
-            Err(TokenError::ManyRoles(self.auth_role_claim.to_string()))
+        let mut further = Roles::default();
+        for other in allowed().filter(|other| *other != role) {
+            let granted = other.of_staff().filter(|_| role == Role::Gateway);
+            let many = || TokenError::ManyRoles(self.auth_role_claim.to_string());
+            further = further | granted.ok_or_else(many)?;
         }
+        Ok((role, further))
     }
 }
 
@@ -230,7 +240,7 @@ mod tests {
             ("role", "sub", json!({ "role": "driver", "sub": "kR7" }), driver("kR7")),
         ] {
             assert_eq!(
-                rules(role_claim, subject_claim).identity(Scope::All, &claims),
+                rules(role_claim, subject_claim).identity(Scope::All, &claims).map(|it| it.0),
                 Ok(holder),
                 "{claims}"
             );
@@ -241,7 +251,9 @@ mod tests {
     fn a_role_is_given_once_or_by_default() {
         let mut rules = rules("realm.roles", "sub");
         let who = |rules: &TokenRules, roles: Value| {
-            rules.identity(Scope::All, &json!({ "realm": { "roles": roles }, "sub": "ada" }))
+            rules
+                .identity(Scope::All, &json!({ "realm": { "roles": roles }, "sub": "ada" }))
+                .map(|it| it.0)
         };
         let ada = Identity::Rider(RiderId::of_name("ada"));
         let none = Err(TokenError::NoRole("realm.roles".into()));
@@ -253,7 +265,9 @@ mod tests {
             assert_eq!(who(&rules, roles.clone()), none, "{roles}");
         }
         assert_eq!(
-            rules.identity(Scope::All, &json!({ "realm.roles": "rider", "sub": "ada" })),
+            rules
+                .identity(Scope::All, &json!({ "realm.roles": "rider", "sub": "ada" }))
+                .map(|it| it.0),
             none
         );
 
@@ -318,8 +332,9 @@ mod tests {
     fn an_issuer_grants_only_the_roles_that_it_may() {
         let rules =
             TokenRules { auth_roles: vec![Role::Rider, Role::Driver], ..rules("roles", "sub") };
-        let who =
-            |roles: Value| rules.identity(Scope::All, &json!({ "roles": roles, "sub": "ada" }));
+        let who = |roles: Value| {
+            rules.identity(Scope::All, &json!({ "roles": roles, "sub": "ada" })).map(|it| it.0)
+        };
         assert_eq!(who(json!(["operator"])), Err(TokenError::RoleNotAllowed(Role::Operator)));
         assert_eq!(who(json!(["operator", "rider"])), Ok(Identity::Rider(RiderId::of_name("ada"))));
     }
@@ -329,5 +344,17 @@ mod tests {
         let (one, twin) = ("james f harris", "LXbvŏac");
         assert_eq!(frozen_hash(one.as_bytes()), frozen_hash(twin.as_bytes()));
         assert_ne!(identity(Scope::All, Role::Rider, one), identity(Scope::All, Role::Rider, twin));
+    }
+
+    #[test]
+    fn only_a_gateway_has_further_roles_and_only_those_of_staff() {
+        use crate::access::{ACCOUNTANT, SUPPORT};
+        let of =
+            |roles: Value| rules("role", "sub").identity(Scope::All, &json!({ "role": roles }));
+        let back_end = of(json!(["support", "gateway", "accountant"]));
+        assert_eq!(back_end, Ok((Identity::Gateway, SUPPORT | ACCOUNTANT)));
+        for roles in [json!(["gateway", "operator"]), json!(["dispatcher", "support"])] {
+            assert_eq!(of(roles), Err(TokenError::ManyRoles("role".into())));
+        }
     }
 }

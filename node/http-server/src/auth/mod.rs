@@ -5,7 +5,7 @@
 //! | claim | must be |
 //! |---|---|
 //! | `aud` | the cluster's name, or a list that has it |
-//! | `role` | `rider`, `driver`, `gateway`, `dispatcher`, `support`, `accountant`, `operator` or `service` |
+//! | `role` | `rider`, `driver`, `gateway`, `dispatcher`, `support`, `accountant`, `operator` or `service`; or a list of `gateway` and roles of staff |
 //! | `iss` | the value of `--auth-issuer`, unless a shared secret has signed the token |
 //! | `sub` | for a rider or driver: their id, or their `external_id`; for staff: any name |
 //! | `tenant` | with `--tenants`: the name of a tenant, or `*` for the staff of the platform |
@@ -45,6 +45,7 @@ pub use key_reader::KeyReader;
 pub use key_set::{KeyFingerprint, KeySetError, read_keys};
 pub use key_sources::{KeySources, KeySourcesError};
 
+use crate::access::{self, Roles};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -105,6 +106,23 @@ pub enum Role {
     Service,
     /// A job that runs `hansom backup create`
     Backup,
+}
+
+impl Role {
+    /// Returns the permissions of a role of staff, which a gateway can have as well.
+    pub const fn of_staff(self) -> Option<Roles> {
+        match self {
+            Self::Dispatcher => Some(access::DISPATCHER),
+            Self::Support => Some(access::SUPPORT),
+            Self::Accountant => Some(access::ACCOUNTANT),
+            Self::Rider
+            | Self::Driver
+            | Self::Gateway
+            | Self::Operator
+            | Self::Service
+            | Self::Backup => None,
+        }
+    }
 }
 
 impl fmt::Display for Role {
@@ -176,8 +194,9 @@ pub enum StaffRole {
 pub struct Claims {
     /// The name of the cluster.
     pub aud: String,
-    /// The permissions of the holder.
-    pub role: Role,
+    /// The permissions of the holder. A single one is written as a text.
+    #[serde(rename = "role", serialize_with = "one_or_many")]
+    pub roles: Vec<Role>,
     /// The id of the rider or driver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sub: Option<String>,
@@ -191,6 +210,10 @@ pub struct Claims {
     /// When the token becomes valid, in seconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nbf: Option<u64>,
+}
+
+fn one_or_many<S: serde::Serializer>(roles: &[Role], to: S) -> Result<S::Ok, S::Error> {
+    if let [role] = roles { role.serialize(to) } else { roles.serialize(to) }
 }
 
 /// The claims that all issuers name alike (RFC 7519, section 4.1).
@@ -247,6 +270,8 @@ pub fn numeric_date(at: WallMs) -> f64 {
 pub struct VerifiedToken {
     /// The holder of the token.
     pub identity: Identity,
+    /// The roles of staff that a gateway has as well.
+    pub(crate) further_roles: Roles,
     /// The records that they may be shown.
     pub scope: Scope,
     /// The subject of the token of staff or of a gateway, if it has one. It is the author of
@@ -543,7 +568,7 @@ impl Verifier {
             return Err(TokenError::NotYetValid);
         }
         let scope = self.scope(rules.tenant(&claims))?;
-        let identity = rules.identity(scope, &claims)?;
+        let (identity, further_roles) = rules.identity(scope, &claims)?;
         if identity.party().is_some_and(|party| self.tenancy.scope_of(party.slot()) != scope) {
             return Err(TokenError::OtherTenant);
         }
@@ -582,6 +607,7 @@ impl Verifier {
         }
         Ok(VerifiedToken {
             identity,
+            further_roles,
             scope,
             operator,
             until,

@@ -19,7 +19,15 @@ fn write(path: &Path, keys: &[(&str, &[u8])]) {
 }
 
 fn claims(role: Role, sub: Option<String>) -> Claims {
-    Claims { aud: "city".into(), role, sub, tenant: None, iat: 0.0, exp: NOW_S + 3_600, nbf: None }
+    Claims {
+        aud: "city".into(),
+        roles: vec![role],
+        sub,
+        tenant: None,
+        iat: 0.0,
+        exp: NOW_S + 3_600,
+        nbf: None,
+    }
 }
 
 fn token(kid: Option<&str>, secret: &[u8], claims: &Claims) -> String {

@@ -14,7 +14,7 @@ pub fn token(role: Role, subject: &str) -> String {
     let (aud, sub) = ("hansom".to_owned(), Some(subject.to_owned()));
     let claims = Claims {
         aud,
-        role,
+        roles: vec![role],
         sub,
         tenant: None,
         iat: EPOCH.as_secs_f64(),
