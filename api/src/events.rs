@@ -35,11 +35,11 @@ pub struct Event {
     /// When it happened (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub timestamp: String,
-    /// The booking. Every topic has it, except `driver.location`, `person.erased` and
+    /// The booking. Every topic has it, except those of drivers, `person.erased` and
     /// `supply.snapshot`. A payment lacks it if its rider was erased.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub booking_id: Option<BookingId>,
-    /// The city of the booking or of the snapshot, if there is one.
+    /// The city of the booking, the driver or the snapshot, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub city_id: Option<u16>,
     /// The content.
@@ -185,6 +185,60 @@ pub struct BookingCancelled {
     /// The booking that continues the search.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<BookingId>,
+}
+
+/// The content of `booking.replaced`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct BookingReplaced {
+    /// The booking that takes its place.
+    #[serde(with = "text")]
+    pub replaced_by: BookingId,
+}
+
+/// The content of `driver.duty_changed`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DutyChanged {
+    /// The driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// True if they have gone online. False if they have gone offline, or were taken offline.
+    pub on_duty: bool,
+}
+
+/// The content of `driver.adjusted`: an entry of a statement that is no `RIDE`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DriverAdjusted {
+    /// The driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// What it records.
+    pub kind: crate::StatementKind,
+    /// By how much their balance has changed, with held earnings, in minor units.
+    pub change_minor: i64,
+    /// The currency (ISO 4217).
+    pub currency: String,
+    /// The trip, if it is about one.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub trip_id: Option<TripId>,
+}
+
+/// The content of `rating.created`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RatingCreated {
+    /// The trip.
+    #[serde(with = "text")]
+    pub trip_id: TripId,
+    /// Its rider.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// Its driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The party that has rated the other.
+    pub by: Initiator,
+    /// The rating.
+    #[schema(minimum = 1, maximum = 5)]
+    pub stars: u8,
 }
 
 /// The content of `offers.created`.

@@ -28,6 +28,18 @@ impl DriverSearch {
         Ok(self.runtime()?.searcher().nearby(query).boxed().await)
     }
 
+    /// Counts a quote that has shown no car.
+    pub(crate) fn count_unserved(
+        &self,
+        city: proto::record::CityId,
+        pickup: Point,
+        now: proto::WallMs,
+    ) {
+        if let Ok(runtime) = self.runtime() {
+            runtime.cells().unserved.lock().add(city, pickup, now);
+        }
+    }
+
     /// Returns how soon a booking of this ride would have a car.
     pub(crate) async fn outlook(
         &self,

@@ -135,6 +135,7 @@ impl Handlers {
             GetPositions(rpc) => self.cells.positions(rpc.sought),
             GetLastKnown(rpc) => self.last_known(rpc.drivers),
             Areas(rpc) => self.cells.areas(rpc.scope, rpc.of),
+            CountUnserved(rpc) => Ok(self.cells.unserved.lock().of(rpc.city, rpc.minute)),
             Loads(rpc) => Ok(self.cells.busiest()),
             GetMapView(rpc) => Ok(self.cells.map_view(rpc.scope, rpc.query, || self.node_stats()).await),
             SearchSharing(rpc) => Ok(self.searcher.search_sharing(&rpc.query, &rpc.ring_keys)),

@@ -240,6 +240,8 @@ pub struct Cells {
     lookup: AvailabilityLookup,
     /// When the load counters of the cells were last read.
     loads_read_at: Mutex<Option<MonoMs>>,
+    /// The quotes of this node that showed no car.
+    pub unserved: Mutex<domain::pricing::unserved::UnservedQuotes>,
 }
 
 impl Cells {
@@ -274,6 +276,7 @@ impl Cells {
             topology,
             lookup,
             loads_read_at: Mutex::default(),
+            unserved: Mutex::default(),
         };
         (Arc::new(cells), requests)
     }

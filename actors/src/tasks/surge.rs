@@ -10,12 +10,14 @@ use domain::policy::rulebook::Rulebook;
 use domain::policy::rules::RuleInput;
 use domain::pricing::surge;
 use domain::pricing::surge::{COUNT_AT_MS, Census, Limits, MINUTE_MS};
+use domain::pricing::unserved::{self, SNAPSHOT_MINUTES};
 use futures_util::future::join_all;
 use h3o::{CellIndex, Resolution};
+use proto::machine::Level;
 use proto::record::command::Command;
 use proto::record::pricing::surge::SurgeTable;
 use proto::record::{CityId, VehicleType};
-use proto::rpc::{AreaSet, Areas, GetSurgeTables};
+use proto::rpc::{AreaSet, Areas, CountUnserved, GetSurgeTables};
 use proto::{NodeId, Scope, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -78,8 +80,14 @@ impl SurgeUpdater {
         };
         let census = self.collect_counts(city, last.as_ref()).await;
         let limits = self.limits(book, city, minute);
-        let surge_table = surge::next(last.as_ref(), city, minute, &census, limits);
-        if surge_table.rows.is_empty() && last.is_none_or(|last| last.rows.is_empty()) {
+        let mut surge_table = surge::next(last.as_ref(), city, minute, &census, limits);
+        if minute.is_multiple_of(SNAPSHOT_MINUTES) && (self.env.level)() >= Level::FOURTH {
+            surge_table.unserved = self.count_unserved(city, minute).await;
+        }
+        if surge_table.rows.is_empty()
+            && surge_table.unserved.is_none()
+            && last.is_none_or(|last| last.rows.is_empty())
+        {
             return true; // a city without riders and cars needs no table
         }
         match self.store.commit(None, Command::SetSurge { surge_table }).await {
@@ -105,6 +113,20 @@ impl SurgeUpdater {
             let Ok(area) = CellIndex::try_from(area) else { return Limits::OFF };
             widest_limits(book, RuleInput { kind: Some(kind), ..known }, area, is_off)
         }
+    }
+
+    /// Returns the quotes without a car of the nodes that respond. `None` if there are none.
+    async fn count_unserved(&self, city: CityId, minute: u64) -> Option<BTreeMap<u64, u32>> {
+        let view = self.peers.membership.view();
+        let requests = view.members().iter().map(|member| {
+            let request = CountUnserved { node: member.id, city, minute };
+            self.peers.request_within(request, COUNT_TIMEOUT_MS)
+        });
+        let mut sums = BTreeMap::new();
+        for (area, count) in join_all(requests).await.into_iter().flatten().flatten() {
+            unserved::add_count(&mut sums, area, count);
+        }
+        (!sums.is_empty()).then_some(sums)
     }
 
     /// Returns what all nodes have counted in a city.

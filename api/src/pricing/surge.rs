@@ -47,6 +47,10 @@ pub struct SurgeTable {
     pub at_ms: u64,
     /// The areas with riders, cars or surge, ordered by vehicle type.
     pub areas: Vec<SurgeArea>,
+    /// The quotes for now that showed no car in the last five minutes, by the H3 cell of resolution
+    /// 7 in hex. Only the table of every fifth minute has them. Absent if there were none.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub quotes_without_car: std::collections::BTreeMap<String, u32>,
 }
 
 /// Riders, cars and surge of an area and vehicle type.

@@ -13,6 +13,7 @@ use crate::people::{avoided, profile, rating};
 use crate::rides::booking::{self, reassign, transfer};
 use crate::rides::{driver, rider, street};
 use proto::record::command::{CarLocation, Command, Entity, Outcome};
+use proto::record::events::event::EventKind;
 use proto::record::people::notes::Note;
 use proto::record::people::party::Party;
 use proto::record::{Key, Queue};
@@ -226,7 +227,12 @@ impl Machine {
             Command::LearnTravelTimes { id, samples } => self.learn_travel_times(id, samples),
             Command::ForgetTravelTimes { id } => self.forget_travel_times(id),
             Command::Rate { rider, trip, by_driver, stars } => {
-                self.update_rider(rider, |rider| rating::rate(rider, trip, by_driver, stars))
+                let rated =
+                    self.update_rider(rider, |it| rating::rate(it, trip, by_driver, stars))?;
+                if effects.rules.reports_drivers_work {
+                    effects.emit(Key::Rider(rider), [EventKind::Rated { trip, by_driver, stars }]);
+                }
+                Ok(rated)
             }
             Command::RatingSent { rider, trip } => self.update_rider(rider, |rider| {
                 rating::mark_rating_sent(rider, trip);

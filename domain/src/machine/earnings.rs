@@ -6,6 +6,7 @@ use crate::payments::{daybook, earnings};
 use crate::rides::driver;
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::Outcome;
+use proto::record::events::event::EventKind;
 use proto::record::payments::{
     Adjustment, BalanceChange, Collection, Earning, EarningKind, HOLDS_MAX, PastAdjustment,
     Signature,
@@ -115,6 +116,10 @@ impl Effects {
         let at = self.time.at;
         let owed_minor = earnings::balance_with_held_earnings(driver, adjustment.currency);
         let past = PastAdjustment { number, at, adjustment, trip, signature, owed_minor };
+        if self.rules.reports_drivers_work {
+            let adjusted = EventKind::DriverAdjusted { adjustment, trip, city: driver.city };
+            self.emit(Key::Driver(driver.id), [adjusted]);
+        }
         let key = Key::Adjustment(driver.id, at, self.time.position);
         self.archive(Party::Driver(driver.id), key, codec::encode(&past));
     }

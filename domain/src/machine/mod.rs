@@ -215,6 +215,7 @@ impl Machine {
         let newcomer = newcomer.filter(|party| !self.exists(*party));
         let before = self.before(&command);
         let rides = self.rides_before(&command, effects.rules);
+        let (subject, duty) = (command.subject(), self.duty_of(command.subject()));
         let mut outcome = self
             .check_version(command.subject(), idempotency.and_then(|it| it.version))
             .and_then(|()| self.command(at, command, effects));
@@ -222,6 +223,7 @@ impl Machine {
             outcome = outcome.map_err(refusals::unspecific);
         }
         self.mark_edited_rides(at, rides, effects.rules);
+        self.report_duty(subject, duty, effects);
         if let Some(party) = newcomer.filter(|party| self.exists(*party)) {
             self.init_person(at, party, secret.clone());
         }

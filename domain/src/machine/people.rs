@@ -1,4 +1,5 @@
-//! Commands that count strikes: the release of a driver, and the ban that follows from strikes.
+//! Commands about people: notes, duty, the release of a driver, and the ban that follows from
+//! strikes.
 
 use super::{Effects, Machine};
 use crate::people::strikes::{self, Penalty};
@@ -6,10 +7,12 @@ use crate::replay::{self, Rules};
 use crate::rides::{driver, history};
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::{Entity, Outcome};
+use proto::record::events::event::EventKind;
 use proto::record::people::notes::{NOTES_MAX, Note, Notes};
 use proto::record::people::party::Party;
+use proto::record::rides::driver::Duty;
 use proto::record::rides::trip::Ended;
-use proto::record::{Key, TripState};
+use proto::record::{CityId, Key, TripState};
 use proto::{Code, DriverId, OfferId, WallMs};
 
 impl Machine {
@@ -33,6 +36,23 @@ impl Machine {
         }
         self.notes.insert(party, Notes(notes));
         Ok(Entity::Nothing)
+    }
+
+    /// Returns the city of a command's subject, if that is a driver on duty.
+    pub(super) fn duty_of(&self, subject: Key) -> Option<CityId> {
+        let Key::Driver(id) = subject else { return None };
+        self.drivers.get(&id).filter(|it| it.duty == Duty::Online).map(|it| it.city)
+    }
+
+    /// Emits a change of duty. It compares with `before`, because bans, silence and the end of a
+    /// verification take drivers off duty too.
+    pub(super) fn report_duty(&self, subject: Key, before: Option<CityId>, effects: &mut Effects) {
+        let after = self.duty_of(subject);
+        if after != before && effects.rules.reports_drivers_work {
+            let off = before.map(|city| EventKind::DutyChanged { is_on_duty: false, city });
+            let on = after.map(|city| EventKind::DutyChanged { is_on_duty: true, city });
+            effects.emit(subject, off.into_iter().chain(on));
+        }
     }
 
     /// Frees a driver from an offer. If there was a trip, it goes to the driver's history.

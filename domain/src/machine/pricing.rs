@@ -1,14 +1,12 @@
 //! The surge tables of the cities in a partition.
 
 use super::{Effects, Machine};
+use crate::pricing::unserved::SNAPSHOT_MINUTES;
 use proto::codec;
 use proto::record::Key;
 use proto::record::command::{Entity, Outcome};
 use proto::record::events::event::EventKind;
 use proto::record::pricing::surge::SurgeTable;
-
-/// Every so many minutes, a table goes to the archive when it leaves the state.
-const ARCHIVE_INTERVAL_MINUTES: u64 = 5;
 
 impl Machine {
     /// Stores the table of a minute, unless there is one. The table before it stays, because it
@@ -28,14 +26,13 @@ impl Machine {
         for minute in old {
             let key = Key::SurgeTable(city, minute);
             let left = self.surge_tables.remove(&(city, minute));
-            if let Some(left) = left.filter(|_| minute.is_multiple_of(ARCHIVE_INTERVAL_MINUTES)) {
+            if let Some(left) = left.filter(|_| minute.is_multiple_of(SNAPSHOT_MINUTES)) {
                 effects.archive(None, key, codec::encode(&left));
             }
         }
         self.surge_tables.insert((city, minute), surge_table);
         // A message is made from its table, maybe hours later. Only these tables are still there.
-        let counted =
-            minute.is_multiple_of(ARCHIVE_INTERVAL_MINUTES).then_some(EventKind::SupplyCounted);
+        let counted = minute.is_multiple_of(SNAPSHOT_MINUTES).then_some(EventKind::SupplyCounted);
         effects.emit(Key::SurgeTable(city, minute), counted);
         Ok(Entity::Nothing)
     }

@@ -16,3 +16,4 @@ pub(crate) mod sphere;
 pub mod sponsor;
 pub mod surge;
 pub mod unseen;
+pub mod unserved;

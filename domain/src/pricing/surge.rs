@@ -143,7 +143,8 @@ pub fn next(
             last.and_then(|last| last.row(kind, area)).map_or(surge_bp, |it| it.level_bp);
         SurgeRow { kind, area, requested, found, free, level_bp, surge_bp }
     };
-    let mut surge_table = SurgeTable { city, minute, rows: keys.into_iter().map(row).collect() };
+    let mut surge_table =
+        SurgeTable { city, minute, rows: keys.into_iter().map(row).collect(), unserved: None };
     let levels = surge_table.rows.iter().map(|row| {
         let level_bp =
             level_bp(row, smooth_counts(&surge_table, row.kind, row.area), &census.incomplete);

@@ -85,6 +85,8 @@ pub(crate) struct Rules {
     pub(crate) waits_until_told: bool,
     /// Only rides under way count against the limit for a ride for now, instead of all bookings.
     pub(crate) keeps_room_for_rides_now: bool,
+    /// Duty, adjustments and ratings have events, instead of none.
+    pub(crate) reports_drivers_work: bool,
 }
 
 impl Rules {
@@ -122,6 +124,7 @@ impl Rules {
             bills_late_rides: level >= Level::FOURTH,
             waits_until_told: level >= Level::FOURTH,
             keeps_room_for_rides_now: level >= Level::FOURTH,
+            reports_drivers_work: level >= Level::FOURTH,
         }
     }
 }

@@ -8,11 +8,16 @@ use utoipa::{Modify, OpenApi};
 
 /// Each topic, the type of its content, and what has happened. The type is `None` if its messages
 /// have no more than all others.
-const TOPICS: [(&str, Option<&str>, &str); 27] = [
+const TOPICS: [(&str, Option<&str>, &str); 31] = [
     ("booking.created", Some("BookingCreated"), "A booking was made."),
     ("booking.cancelled", Some("BookingCancelled"), "A booking was cancelled."),
     ("booking.opened", None, "The search of a booking for later has begun."),
     ("booking.expired", None, "A booking has found no driver in its time."),
+    (
+        "booking.replaced",
+        Some("BookingReplaced"),
+        "Another booking has taken the place of this one.",
+    ),
     ("offers.created", Some("OffersCreated"), "A booking was offered to a driver."),
     ("offer.declined", Some("OfferDeclined"), "A driver has declined an offer."),
     ("offers.cancelled", Some("OffersCancelled"), "An offer has ended without an answer."),
@@ -33,6 +38,9 @@ const TOPICS: [(&str, Option<&str>, &str); 27] = [
     ("payment.written_off", Some("PaymentStepped"), "An unpaid amount was given up."),
     ("payment.refunded", Some("PaymentStepped"), "A payment was refunded, wholly or in part."),
     ("payment.corrected", Some("PaymentStepped"), "The payment service reports other sums."),
+    ("rating.created", Some("RatingCreated"), "A rider or a driver has rated the other."),
+    ("driver.duty_changed", Some("DutyChanged"), "A driver has gone on or off duty."),
+    ("driver.adjusted", Some("DriverAdjusted"), "A driver's balance has changed beside a ride."),
     ("person.erased", Some("PersonErased"), "The data of a rider or driver was erased."),
     (DRIVER_LOCATION, Some("DriverLocated"), "A driver on duty has a new position."),
     ("supply.snapshot", Some("SurgeTable"), "Every fifth minute: a city's riders and cars."),
@@ -44,6 +52,10 @@ const TOPICS: [(&str, Option<&str>, &str); 27] = [
     api::Event,
     api::BookingCreated,
     api::BookingCancelled,
+    api::BookingReplaced,
+    api::DutyChanged,
+    api::DriverAdjusted,
+    api::RatingCreated,
     api::OffersCreated,
     api::OfferDeclined,
     api::OffersCancelled,
@@ -162,7 +174,7 @@ mod tests {
         assert_eq!(document["webhooks"].as_object().unwrap().len(), TOPICS.len());
         let mut targets = BTreeSet::new();
         references(&document["webhooks"], &mut targets);
-        assert_eq!(targets.len(), 13);
+        assert_eq!(targets.len(), 17);
         for target in targets {
             assert!(document.pointer(&target[1..]).is_some(), "{target}");
         }

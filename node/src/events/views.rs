@@ -8,18 +8,20 @@ use crate::people::views::{initiator, names};
 use crate::pricing::hotspots::table_view;
 use crate::pricing::sponsors;
 use crate::pricing::views::fare_lines;
+use crate::reports::statement_kind;
 use crate::rides::views::reason_text;
 use crate::rides::views::{dispatch, trail_point};
+use domain::payments::{accounts, earnings};
 use ledger::{LoggedEvent, Refused};
 use proto::codec::{self, CodecError};
 use proto::record::events::event::{Event, EventKind, OfferCloseReason};
-use proto::record::payments::{PaymentState, Refunds, Wait};
+use proto::record::payments::{Adjustment, PaymentState, Refunds, Wait};
 use proto::record::pricing::fare::{Bill, ONE_BP};
 use proto::record::pricing::surge::SurgeTable;
 use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trail::TrailPiece;
 use proto::record::{Booking, BookingState, CityId, Key, Payment, Trip, TripState};
-use proto::{BookingId, DriverId, OfferId, WallMs};
+use proto::{BookingId, DriverId, OfferId, TripId, WallMs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -154,6 +156,22 @@ pub(crate) fn message(
             let content = json_fields(&api::PersonErased { rider_id, driver_id });
             return Ok(Some(Message::new("person.erased", None, content)));
         }
+        EventKind::BookingReplaced { by: replaced_by } => {
+            let content = json_fields(&api::BookingReplaced { replaced_by });
+            (source.booking()?, "booking.replaced", content)
+        }
+        EventKind::Rated { trip, by_driver, stars } => {
+            return source.rating(trip, by_driver, stars);
+        }
+        EventKind::DutyChanged { is_on_duty: on_duty, city } => {
+            return source.about_driver("driver.duty_changed", city, |driver_id| {
+                api::DutyChanged { driver_id, on_duty }
+            });
+        }
+        EventKind::DriverAdjusted { adjustment, trip, city } => {
+            return source
+                .about_driver("driver.adjusted", city, |id| adjusted(id, adjustment, trip));
+        }
         EventKind::SupplyCounted => return source.supply(wants),
         EventKind::TrailExtended { skip, count } => return source.trail(skip, count, wants),
         EventKind::Registered
@@ -161,7 +179,6 @@ pub(crate) fn message(
         | EventKind::OfferEnded { .. }
         | EventKind::BookingAssigned { .. }
         | EventKind::BookingCompleted
-        | EventKind::BookingReplaced { .. }
         | EventKind::OfferPut { .. }
         | EventKind::BookingReassigned { .. }
         | EventKind::OfferAccepted { .. }
@@ -199,6 +216,30 @@ impl Source<'_> {
 
     fn trip(&self) -> Result<Trip, ConversionError> {
         self.find(self.subject)
+    }
+
+    fn about_driver<T: Serialize>(
+        &self,
+        topic: &'static str,
+        city: CityId,
+        content: impl FnOnce(DriverId) -> T,
+    ) -> Result<Option<Message>, ConversionError> {
+        let Key::Driver(id) = self.subject else { return Err(ConversionError::Incomplete) };
+        let content = json_fields(&content(id));
+        Ok(Some(Message { topic, booking: None, city: Some(city), content }))
+    }
+
+    fn rating(
+        &self,
+        trip_id: TripId,
+        by_driver: bool,
+        stars: u8,
+    ) -> Result<Option<Message>, ConversionError> {
+        let Trip { booking, rider: rider_id, driver: driver_id, .. } =
+            self.find(Key::Trip(trip_id))?;
+        let by = if by_driver { api::Initiator::Driver } else { api::Initiator::Rider };
+        let content = json_fields(&api::RatingCreated { trip_id, rider_id, driver_id, by, stars });
+        Ok(Some(Message::new("rating.created", Some(&self.find(Key::Booking(booking))?), content)))
     }
 
     fn supply(&self, wants: &TopicFilter<'_>) -> Result<Option<Message>, ConversionError> {
@@ -378,6 +419,20 @@ fn payment_stepped(payment: &Payment) -> api::PaymentStepped {
         refund: None,
         refunded_minor: None,
         disputed_minor: None,
+    }
+}
+
+fn adjusted(
+    driver_id: DriverId,
+    adjustment: Adjustment,
+    trip_id: Option<TripId>,
+) -> api::DriverAdjusted {
+    api::DriverAdjusted {
+        driver_id,
+        kind: statement_kind(adjustment.kind),
+        change_minor: earnings::owed_by(accounts::adjustment_posting(&adjustment).0),
+        currency: adjustment.currency.to_string(),
+        trip_id,
     }
 }
 

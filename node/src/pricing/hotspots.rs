@@ -157,7 +157,9 @@ pub(crate) fn table_view(table: &SurgeTable) -> api::SurgeTable {
         }
     };
     let at_ms = table.minute.saturating_mul(MINUTE_MS);
-    api::SurgeTable { at_ms, areas: table.rows.iter().map(area).collect() }
+    let unserved = table.unserved.iter().flatten();
+    let quotes_without_car = unserved.map(|(area, count)| (format!("{area:x}"), *count)).collect();
+    api::SurgeTable { at_ms, areas: table.rows.iter().map(area).collect(), quotes_without_car }
 }
 
 /// Converts basis points to a number.

@@ -117,6 +117,9 @@ pub(crate) async fn quote(
         ..quote_view(&app, rider, &ride, &option, &quote, sponsor)
     };
     let mut rides: Vec<RideQuote> = priced.into_iter().map(view).collect();
+    if pickup_at.is_none() && rides.iter().all(|ride| ride.pickup_s.is_none()) {
+        app.driver_search.count_unserved(city, from, ride.requested_at);
+    }
     match ride.order() {
         RideOrder::Cheapest => rides.sort_by_key(|ride| ride.expected_minor),
         RideOrder::Soonest => rides.sort_by_key(|ride| ride.pickup_s.unwrap_or(u32::MAX)),

@@ -204,21 +204,7 @@ pub(super) fn adjustment_entry(past: PastAdjustment) -> api::StatementEntry {
     let PastAdjustment { at, adjustment, trip, signature, owed_minor, .. } = past;
     api::StatementEntry {
         at_ms: at.0,
-        kind: match adjustment.kind {
-            AdjustmentKind::Credit => StatementKind::Credit,
-            AdjustmentKind::Debit => StatementKind::Debit,
-            AdjustmentKind::Payout => StatementKind::Payout,
-            AdjustmentKind::Deposit => StatementKind::Deposit,
-            AdjustmentKind::Release => StatementKind::Release,
-            AdjustmentKind::Withhold => StatementKind::Withhold,
-            AdjustmentKind::Reduction => StatementKind::Reduction,
-            AdjustmentKind::Tip => StatementKind::Tip,
-            AdjustmentKind::Raise => StatementKind::Raise,
-            AdjustmentKind::LateRide => StatementKind::LateRide,
-            AdjustmentKind::Sponsor => StatementKind::Sponsor,
-            AdjustmentKind::CashKept => StatementKind::CashKept,
-            AdjustmentKind::Reversal => StatementKind::Reversal,
-        },
+        kind: statement_kind(adjustment.kind),
         is_fee: false,
         trip_id: trip,
         payment_method: None,
@@ -228,5 +214,23 @@ pub(super) fn adjustment_entry(past: PastAdjustment) -> api::StatementEntry {
         change_minor: earnings::owed_by(accounts::adjustment_posting(&adjustment).0),
         balance_minor: owed_minor,
         currency: adjustment.currency.to_string(),
+    }
+}
+
+pub(crate) const fn statement_kind(kind: AdjustmentKind) -> StatementKind {
+    match kind {
+        AdjustmentKind::Credit => StatementKind::Credit,
+        AdjustmentKind::Debit => StatementKind::Debit,
+        AdjustmentKind::Payout => StatementKind::Payout,
+        AdjustmentKind::Deposit => StatementKind::Deposit,
+        AdjustmentKind::Release => StatementKind::Release,
+        AdjustmentKind::Withhold => StatementKind::Withhold,
+        AdjustmentKind::Reduction => StatementKind::Reduction,
+        AdjustmentKind::Tip => StatementKind::Tip,
+        AdjustmentKind::Raise => StatementKind::Raise,
+        AdjustmentKind::LateRide => StatementKind::LateRide,
+        AdjustmentKind::Sponsor => StatementKind::Sponsor,
+        AdjustmentKind::CashKept => StatementKind::CashKept,
+        AdjustmentKind::Reversal => StatementKind::Reversal,
     }
 }

@@ -774,6 +774,13 @@ Actors(ActorRequest) {
         /// The ways in which the passenger's number may have been written.
         numbers: Vec<Phone>,
     } -> BTreeMap<RiderId, Vec<BookingId>>, |request| Route::Slot(request.slot);
+    /// Returns the node's quotes without a car for the surge table of a minute, by r7 cell.
+    /// Needs feature level 4.
+    CountUnserved {
+        node: NodeId,
+        city: CityId,
+        minute: u64,
+    } -> BTreeMap<u64, u32>, |request| Route::Node(request.node);
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

@@ -2,12 +2,12 @@
 //! notifications read nothing else.
 
 use crate::ids::{BookingId, DriverId, EventId, OfferId, TripId};
-use crate::record::payments::PaymentState;
+use crate::record::payments::{Adjustment, PaymentState};
 use crate::record::rides::booking::Offer;
 use crate::record::rides::driver::{DriverStatus, OfferEnd};
 use crate::record::rides::trip::TripState;
 use crate::record::sos::safety::Sign;
-use crate::record::{AttemptError, Initiator, Key};
+use crate::record::{AttemptError, CityId, Initiator, Key};
 use crate::slot::GroupId;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
@@ -204,6 +204,23 @@ pub enum EventKind {
     DriverOverdue,
     /// The office has checked an objection, and the payer still owes the subject, or a part of it.
     ObjectionRejected,
+    /// A driver has gone on or off duty. Needs feature level 4.
+    DutyChanged {
+        is_on_duty: bool,
+        city: CityId,
+    },
+    /// A driver's statement has a new entry that is no ride. Needs feature level 4.
+    DriverAdjusted {
+        adjustment: Adjustment,
+        trip: Option<TripId>,
+        city: CityId,
+    },
+    /// One side has rated a trip. The subject is its rider. Needs feature level 4.
+    Rated {
+        trip: TripId,
+        by_driver: bool,
+        stars: u8,
+    },
 }
 
 /// Why an offer ended without a trip.

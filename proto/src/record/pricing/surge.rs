@@ -2,6 +2,7 @@
 
 use crate::record::{CityId, VehicleType};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Maximum number of rows of a table. A full table takes some 80 KB.
 pub const ROWS_MAX: usize = 4_096;
@@ -14,6 +15,9 @@ pub struct SurgeTable {
     pub minute: u64,
     /// The rows in order of vehicle type and area, each pair once, at most [`ROWS_MAX`].
     pub rows: Vec<SurgeRow>,
+    /// The quotes of the last five minutes that showed no car, by r7 cell. Only every fifth table
+    /// has them, and no price depends on them. Needs feature level 4.
+    pub unserved: Option<BTreeMap<u64, u32>>,
 }
 
 /// Riders and cars of one vehicle type in an area, and the surge there.
