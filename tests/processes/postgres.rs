@@ -83,6 +83,8 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
     assert_eq!(server.query(completed), "2|2|2");
     let assigned = "SELECT count(*), count(assigned_at), count(cancelled_at) FROM hansom_bookings";
     assert_eq!(server.query(assigned), "2|2|0");
+    let requests = "SELECT count(*), count(wait), min(outcome) FROM hansom_requests";
+    assert_eq!(server.query(requests), "2|2|COMPLETED");
     // The sizing guide reads the bills of expired rides in this way.
     let bills = "SELECT count(data -> 'fare'), count(DISTINCT booking_id) FROM hansom_events \
                  WHERE topic = 'trip.completed'";
@@ -102,4 +104,44 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
     })
     .await;
     assert_eq!(server.messages(), Some(expected), "missing rows are added, and no others");
+    requests_count_once_and_a_day_reads_only_its_rows(&server);
+}
+
+/// Adds 60 days of events to the database of a sink. In each variant, a rider asks every quarter of
+/// an hour, and their first driver cancels. In `on`, a quarter of the replacements find no car. Each
+/// rider in `off` also books a ride for later, which they cancel.
+fn requests_count_once_and_a_day_reads_only_its_rows(server: &Server) {
+    server.query(
+        "TRUNCATE hansom_events;
+        INSERT INTO hansom_events
+        SELECT 1, i, row_number() OVER (PARTITION BY i), topic,
+            timestamptz '2030-01-01 00:00Z' + i * interval '450 s' + after_s * interval '1 s',
+            prefix || i, 1, data || jsonb_build_object('variants', jsonb_build_object('wide-search', variant))
+        FROM generate_series(0, 11519) AS i,
+        LATERAL (SELECT CASE i % 2 WHEN 0 THEN 'on' ELSE 'off' END AS variant) AS flag,
+        LATERAL (VALUES
+            (true, 0, 'a', 'booking.created', '{}'::jsonb),
+            (true, 9, 'a', 'booking.cancelled', jsonb_build_object('cancelled_by', 'DRIVER', 'replaced_by', 'b' || i)),
+            (true, 9, 'a', 'booking.replaced', jsonb_build_object('replaced_by', 'b' || i)),
+            (true, 9, 'b', 'booking.created', jsonb_build_object('replaces', 'a' || i)),
+            (i % 8 = 0, 90, 'b', 'booking.expired', '{}'),
+            (i % 8 > 0, 120, 'b', 'trip.arrived', '{}'),
+            (i % 8 > 0, 400, 'b', 'trip.completed', '{}'),
+            (i % 2 = 1, 0, 'c', 'booking.created', jsonb_build_object('pickup_at_ms', 1900000000000)),
+            (i % 2 = 1, 5, 'c', 'booking.cancelled', jsonb_build_object('cancelled_by', 'RIDER'))
+        ) AS event (happens, after_s, prefix, topic, data)
+        WHERE happens ORDER BY i",
+    );
+    server.query("VACUUM ANALYZE hansom_events");
+    let documented = include_str!("../../docs/reference/policy.md")
+        .split("```")
+        .find(|it| it.contains("hansom_requests"));
+    let results = server.query(documented.unwrap().trim_start_matches("sql"));
+    assert_eq!(results, "off|5760|0|00:02:00\non|5760|25|00:02:00");
+
+    let day = "FROM hansom_requests WHERE created_at >= '2030-01-09 00:00Z' AND created_at < '2030-01-10 00:00Z'";
+    let cancellations = format!("SELECT count(*), count(cancelled_by), sum(replacements) {day}");
+    assert_eq!(server.query(&cancellations), "288|96|192");
+    let plan = server.query(&format!("EXPLAIN SELECT * {day}"));
+    assert!(plan.contains("hansom_events_time") && !plan.contains("Seq Scan"), "{plan}");
 }

@@ -22,6 +22,8 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates tables and views.
 const TABLES: &str = include_str!("postgres/tables.sql");
+/// Creates the view of requests, which a database of an earlier release lacks.
+const REQUESTS: &str = include_str!("postgres/requests.sql");
 /// The server ends what a node has begun before the next sender gives up, which is after 10 s.
 /// Otherwise a node that vanished could keep the row of a partition locked for hours.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = '8s'; \
@@ -50,10 +52,18 @@ pub struct Postgres {
 async fn store(session: Session, messages: Vec<Event>) -> Result<(), PostgresError> {
     let Session { client, is_new } = session;
     if is_new {
-        let known = "SELECT to_regclass('hansom_cursors') IS NOT NULL";
-        let is_known: bool = client.query_typed_one(known, &[]).await?.try_get(0)?;
-        if !is_known {
+        let known = "SELECT to_regclass('hansom_cursors') IS NOT NULL, \
+                     to_regclass('hansom_requests') IS NOT NULL";
+        let known = client.query_typed_one(known, &[]).await?;
+        if !known.try_get::<_, bool>(0)? {
             client.batch_execute(TABLES).await?;
+        }
+        // A user who may only insert must still get their events.
+        if !known.try_get::<_, bool>(1)?
+            && let Err(error) = client.batch_execute(REQUESTS).await
+        {
+            let error = PostgresError::from(error);
+            tracing::debug!(%error, "failed to create the view hansom_requests");
         }
     }
     let Some(first) = messages.first() else { return Ok(()) };

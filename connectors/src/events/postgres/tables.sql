@@ -9,7 +9,7 @@ CREATE TABLE IF NOT EXISTS hansom_events (
     n integer NOT NULL,
     topic text NOT NULL,
     happened_at timestamptz NOT NULL,
-    -- Both are NULL for the topic person.erased.
+    -- NULL for a topic that is about no booking, or no city.
     booking_id text,
     city_id integer,
     data jsonb NOT NULL,
@@ -26,7 +26,7 @@ CREATE TABLE IF NOT EXISTS hansom_cursors (
     happened_at timestamptz
 );
 
--- One row for each booking.
+-- One row for each booking, also for one that was replaced. requests.sql counts those once.
 CREATE OR REPLACE VIEW hansom_bookings AS
 SELECT
     booking_id,
