@@ -11,10 +11,25 @@
 //! junction is used, as in the published results that ours are compared with.
 
 use crate::input::SourceError;
-use crate::table::{PointColumns, Table};
+use crate::table::{PointColumns, Table, bounded_number};
+use files::{Row, TableError};
 use indicatif::ProgressBar;
+use jiff::civil::date;
 use proto::Point;
 use std::path::Path;
+
+const RIDE_COLUMNS: [&str; 10] = [
+    "pickup_time",
+    "pickup_lat",
+    "pickup_lon",
+    "dropoff_lat",
+    "dropoff_lon",
+    "pickup_node_lat",
+    "pickup_node_lon",
+    "dropoff_node_lat",
+    "dropoff_node_lon",
+    "passengers",
+];
 
 /// One requested ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,15 +61,19 @@ pub struct PublishedResult {
 
 /// Reads the rides, in order of time.
 pub fn read_rides(path: &Path) -> Result<Vec<Ride>, SourceError> {
-    let table = open(path)?;
+    let table = open(path, &RIDE_COLUMNS)?;
     let at = table.column("pickup_time")?;
     let pickup = place_columns(&table, "pickup_")?;
     let dropoff = place_columns(&table, "dropoff_")?;
     let passengers = table.column("passengers").ok();
     let rows = table.collect(|row| {
         // Taximeters report 0 or nothing if the driver did not enter a number.
-        let passengers = passengers.and_then(|column| row.number(column).ok()).unwrap_or(1_u8);
-        Ok((row.timestamp_s(at)?, row.point(pickup)?, row.point(dropoff)?, passengers.max(1)))
+        let passengers: u8 = match passengers {
+            Some(column) if !row.text(column).is_empty() => row.number(column)?,
+            Some(_) | None => 1,
+        };
+        let at_s = row.number(at).or_else(|_| calendar_s(row, at))?;
+        Ok((at_s, pickup.read(row)?, dropoff.read(row)?, passengers.max(1)))
     })?;
     let first_s = rows.iter().map(|row| row.0).fold(f64::INFINITY, f64::min);
     let mut rides: Vec<Ride> = rows
@@ -73,20 +92,27 @@ pub fn read_rides(path: &Path) -> Result<Vec<Ride>, SourceError> {
     Ok(rides)
 }
 
+/// Reads a date with a time as seconds since 1970. Without an offset, it counts as UTC.
+fn calendar_s(row: &Row, column: usize) -> Result<f64, TableError> {
+    let (at, offset) = row.date_time(column)?;
+    let offset_s = offset.map_or(0, |offset| offset.seconds());
+    Ok(at.duration_since(date(1970, 1, 1).into()).as_secs_f64() - f64::from(offset_s))
+}
+
 /// Time between two positions of a trace, in seconds.
 pub const TRACE_STEP_S: u32 = 15;
 
 /// Reads the positions of taxis with a rider, one list for each ride. Rides without a position are
 /// left out.
 pub fn read_traces(path: &Path) -> Result<Vec<Vec<Point>>, SourceError> {
-    let table = open(path)?;
+    let table = open(path, &["POLYLINE"])?;
     let line = table.column("POLYLINE")?;
     let mut traces = table.collect(|row| {
         let places: Vec<(f64, f64)> = serde_json::from_str(row.text(line))
-            .map_err(|error| row.field_error(line, error.to_string()))?;
+            .map_err(|error| row.error(line, error.to_string()))?;
         let places = places.into_iter().map(|(lng, lat)| Point::from_degrees(lat, lng));
         let places: Result<Vec<Point>, _> = places.collect();
-        places.map_err(|error| row.field_error(line, error.to_string()))
+        places.map_err(|error| row.error(line, error.to_string()))
     })?;
     traces.retain(|places| !places.is_empty());
     Ok(traces)
@@ -94,13 +120,13 @@ pub fn read_traces(path: &Path) -> Result<Vec<Vec<Point>>, SourceError> {
 
 /// Reads the places where cars stand.
 pub fn read_stands(path: &Path) -> Result<Vec<Point>, SourceError> {
-    let table = open(path)?;
+    let table = open(path, &["lat", "lon", "node_lat", "node_lon"])?;
     let place = place_columns(&table, "")?;
-    table.collect(|row| row.point(place))
+    table.collect(|row| place.read(row))
 }
 
 pub fn read_published_results(path: &Path) -> Result<Vec<PublishedResult>, SourceError> {
-    let table = open(path)?;
+    let table = open(path, &["fleet", "policy", "rate", "wait_mean", "wait_p95"])?;
     let fleet = table.column("fleet")?;
     let policy = table.column("policy")?;
     let rate = table.column("rate")?;
@@ -110,20 +136,20 @@ pub fn read_published_results(path: &Path) -> Result<Vec<PublishedResult>, Sourc
         Ok(PublishedResult {
             fleet: row.number(fleet)?,
             policy: row.text(policy).into(),
-            served_share: row.bounded_number(rate, 1.0)?,
-            wait_mean_s: row.bounded_number(mean, f64::MAX)?,
-            wait_p95_s: row.bounded_number(p95, f64::MAX)?,
+            served_share: bounded_number(row, rate, 1.0)?,
+            wait_mean_s: bounded_number(row, mean, f64::MAX)?,
+            wait_p95_s: bounded_number(row, p95, f64::MAX)?,
         })
     })
 }
 
-fn open(path: &Path) -> Result<Table, SourceError> {
-    Table::open(path, &ProgressBar::hidden())
+fn open(path: &Path, known: &[&str]) -> Result<Table, SourceError> {
+    Table::open(path, known, &ProgressBar::hidden())
 }
 
 /// Returns the columns of a place: its junction if the table has one, else its GPS position.
 fn place_columns(table: &Table, prefix: &str) -> Result<PointColumns, SourceError> {
-    let node = if table.has_column(&format!("{prefix}node_lat")) { "node_" } else { "" };
+    let node = if table.column(&format!("{prefix}node_lat")).is_ok() { "node_" } else { "" };
     let column = |name: &str| table.column(&format!("{prefix}{node}{name}"));
     Ok(PointColumns { lat: column("lat")?, lng: column("lon")? })
 }
@@ -181,18 +207,18 @@ mod tests {
         assert_eq!(read, [[place(41.16, -8.61), place(41.17, -8.62)]]);
         let wrong = "TRIP_ID,POLYLINE\n1,\"[[-8.61, 91.16]]\"\n";
         let error = read_traces(&file(dir.path(), "w.csv", wrong)).unwrap_err().to_string();
-        assert!(error.contains("w.csv, line 2, column POLYLINE"), "{error}");
+        assert!(error.contains("w.csv: line 2, column POLYLINE"), "{error}");
     }
 
     #[test]
     fn a_mistake_names_its_file_line_and_column() {
         let dir = tempfile::tempdir().unwrap();
         let cases = [
-            ("lat,lon\n1,2\n3,x\n", "f.csv, line 3, column lon: 'x' is not a number"),
+            ("lat,lon\n1,2\n3,x\n", "f.csv: line 3, column lon: 'x' is not a number"),
             ("lat,lon\n91,2\n", "line 2, column lat: latitude must be within"),
-            ("lat,lng\n1,2\n", "f.csv has no column lon"),
+            ("lat,lng\n1,2\n", "f.csv: line 1: the header has no column lon"),
             ("lat,lon\n", "f.csv has no rows"),
-            ("lat,lon\n1\n", "line 2, column lon: the row has 1 of 2 fields"),
+            ("lat,lon\n1\n", "line 2, column lon: the row has 1 of 2 cells"),
         ];
         for (text, expected) in cases {
             let error = read_stands(&file(dir.path(), "f.csv", text)).unwrap_err().to_string();

@@ -1,6 +1,7 @@
 //! Opens the files that are read, compressed or not.
 
 use crate::limits::{Budget, Limit, LimitError};
+use files::TableError;
 use flate2::read::MultiGzDecoder;
 use indicatif::ProgressBar;
 use std::fs::File;
@@ -38,29 +39,12 @@ pub enum SourceError {
         /// What is wrong there.
         problem: String,
     },
-    /// A table cannot be parsed.
+    /// A table or one of its rows cannot be used.
     #[error("{path}: {source}", path = path.display())]
     Table {
         path: PathBuf,
-        /// The parser's error, with its position.
-        source: csv::Error,
-    },
-    /// A table lacks a column.
-    #[error("{path} has no column {wanted}", path = path.display())]
-    NoColumn {
-        path: PathBuf,
-        /// Name of the missing column.
-        wanted: String,
-    },
-    /// A field of a table has an invalid value.
-    #[error("{path}, line {line}, column {column}: {problem}", path = path.display())]
-    Field {
-        path: PathBuf,
-        /// Number of the line, counted from 1 with the header.
-        line: u64,
-        column: String,
-        /// What is wrong with it.
-        problem: String,
+        /// The cause, with its line and column.
+        source: TableError,
     },
     /// A table has a header but no rows.
     #[error("{path} has no rows", path = path.display())]
@@ -73,6 +57,12 @@ pub enum SourceError {
         /// What was given instead.
         given: String,
     },
+}
+
+impl SourceError {
+    pub(crate) fn table(path: &Path, source: TableError) -> Self {
+        Self::Table { path: path.into(), source }
+    }
 }
 
 /// An open file.
@@ -126,8 +116,7 @@ impl<R: Read> Read for Gzip<R> {
     }
 }
 
-/// Bounds the items of a parser that holds a whole item in memory, such as a row. Reading fails
-/// once an item is too long.
+/// Bounds the items of a parser that holds a whole item in memory. Reading fails once an item is too long.
 pub(crate) struct ItemReader {
     bytes: Box<dyn BufRead + Send>,
     limit: Limit,

@@ -19,8 +19,6 @@ pub(crate) const BLOCK_ENTRIES: Limit = Limit { max: 1 << 20, what: "entries in 
 pub(crate) const ELEMENT_BYTES: Limit = Limit { max: 16 << 20, what: "bytes in one element" };
 /// The depth of XML. A tag is on the third level.
 pub(crate) const DEPTH: Limit = Limit { max: 16, what: "levels of nested elements" };
-/// A row of a table. The longest are traces, with 5 kB for each hour.
-pub(crate) const ROW_BYTES: Limit = Limit { max: 1 << 20, what: "bytes in one row" };
 /// The streets of a junction, whose turns grow with the square of their number.
 pub(crate) const JUNCTION_STREETS: Limit = Limit { max: 100, what: "streets at one junction" };
 

@@ -3,7 +3,7 @@
 
 use crate::geometry::whole;
 use crate::input::SourceError;
-use crate::table::{PointColumns, Table};
+use crate::table::{PointColumns, Table, bounded_number};
 use indicatif::ProgressBar;
 use proto::Point;
 use rand::{Rng, RngExt};
@@ -63,7 +63,7 @@ impl Map {
     /// Reads two tables: junctions (`node, lat, lon`, `node` counting from 0) and directed roads
     /// (`from, to, length_km, travel_time_s`). The bar counts bytes on disk.
     pub fn read(nodes: &Path, edges: &Path, bar: &ProgressBar) -> Result<Self, SourceError> {
-        let table = Table::open(nodes, bar)?;
+        let table = Table::open(nodes, &NODE_COLUMNS, bar)?;
         let [node, lat, lng] = NODE_COLUMNS;
         let node = table.column(node)?;
         let place = PointColumns { lat: table.column(lat)?, lng: table.column(lng)? };
@@ -71,14 +71,12 @@ impl Map {
         let junctions = table.collect(|row| {
             let number: u32 = row.number(node)?;
             if number != expected {
-                return Err(
-                    row.field_error(node, format!("{number} where {expected} was expected"))
-                );
+                return Err(row.error(node, format!("{number} where {expected} was expected")));
             }
             expected += 1;
-            row.point(place)
+            place.read(row)
         })?;
-        let table = Table::open(edges, bar)?;
+        let table = Table::open(edges, &EDGE_COLUMNS, bar)?;
         let [from, to, length, time] = EDGE_COLUMNS;
         let ends = [table.column(from)?, table.column(to)?];
         let amounts = [table.column(length)?, table.column(time)?];
@@ -87,12 +85,12 @@ impl Map {
                 let junction: u32 = row.number(column)?;
                 if junction as usize >= junctions.len() {
                     let problem = format!("junction {junction}, but there are {}", junctions.len());
-                    return Err(row.field_error(column, problem));
+                    return Err(row.error(column, problem));
                 }
                 Ok(junction)
             });
-            let metres = whole(row.bounded_number(amounts[0], LENGTH_MAX_KM)? * 1_000.0);
-            let ms = whole(row.bounded_number(amounts[1], TIME_MAX_S)? * 1_000.0).max(1);
+            let metres = whole(bounded_number(row, amounts[0], LENGTH_MAX_KM)? * 1_000.0);
+            let ms = whole(bounded_number(row, amounts[1], TIME_MAX_S)? * 1_000.0).max(1);
             Ok(Road { from: from?, to: to?, metres, ms })
         })?;
         Ok(Self { junctions, roads })
@@ -171,9 +169,9 @@ mod tests {
         let header = "from,to,length_km,travel_time_s\n";
         let gap = "node,lat,lon\n0,40,-73\n2,40,-73\n";
         for (nodes, edges, expected) in [
-            (nodes, "0,7,1,1\n", "edges.csv, line 2, column to: junction 7, but there are 2"),
+            (nodes, "0,7,1,1\n", "edges.csv: line 2, column to: junction 7, but there are 2"),
             (nodes, "0,1,1,-1\n", "column travel_time_s: -1 must be 0 to 604800"),
-            (nodes, "0,1,NaN,1\n", "column length_km: NaN must be"),
+            (nodes, "0,1,NaN,1\n", "column length_km: 'NaN' is not a number"),
             (nodes, "", "edges.csv has no rows"),
             (gap, "0,1,1,1\n", "line 3, column node: 2 where 1 was expected"),
         ] {

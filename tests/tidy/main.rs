@@ -80,7 +80,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
         ],
         &["fuzz", "samples", "testkit"],
     ),
-    ("roads", &["proto"], &["fuzz"]),
+    ("files", &[], &[]),
+    ("roads", &["files", "proto"], &["fuzz"]),
     ("sim-harness", &["api", "domain", "proto", "roads", "samples"], &["forwarding"]),
     (
         "sim-processes",
@@ -159,6 +160,7 @@ const TOP_LEVEL_ENTRIES: &[&str] = &[
     "deny.toml",
     "docs",
     "domain",
+    "files",
     "ledger",
     "membership",
     "node",

@@ -6,8 +6,10 @@ use crate::geometry::bounding_box;
 use crate::input::SourceError;
 use crate::network::Network;
 use crate::report::Addresses;
+use crate::source::ADDRESS_COLUMNS;
 use crate::source::features::{postal, text};
 use crate::table::{PointColumns, Table};
+use files::TableError;
 use indicatif::ProgressBar;
 use proto::Point;
 use std::path::Path;
@@ -24,7 +26,7 @@ pub(super) fn read(
     network: &Network,
     bar: &ProgressBar,
 ) -> Result<(Vec<Feature>, Addresses), SourceError> {
-    let table = Table::open(path, bar)?;
+    let table = Table::open(path, &ADDRESS_COLUMNS, bar)?;
     let point = PointColumns { lat: table.column("LAT")?, lng: table.column("LON")? };
     let (number, street) = (table.column("NUMBER")?, table.column("STREET")?);
     let [town, postcode] = ["CITY", "POSTCODE"].map(|name| table.column(name).ok());
@@ -36,11 +38,11 @@ pub(super) fn read(
         })
     };
     let (mut houses, mut report) = (Vec::new(), Addresses::default());
-    table.for_each(|row| {
+    for row in table.rows {
         let house = row.and_then(|row| {
             let optional = |column: Option<usize>| column.map_or("", |it| row.text(it));
             let required = |column| match row.text(column) {
-                "" => Err(row.field_error(column, "is empty")),
+                "" => Err(row.error(column, "is empty")),
                 value => Ok(text(value)),
             };
             Ok(Feature {
@@ -48,21 +50,21 @@ pub(super) fn read(
                 street: required(street)?,
                 town: text(optional(town)),
                 postal: postal(optional(postcode), ""),
-                ..Feature::nameless(Kind::Address, vec![row.point(point)?])
+                ..Feature::nameless(Kind::Address, vec![point.read(&row)?])
             })
         });
         match house {
             Ok(house) if is_on_map(house.line[0]) => houses.push(house),
             Ok(_) => report.outside += 1,
-            Err(error) => {
+            Err(error @ TableError::Cell { .. }) => {
                 report.bad_rows += 1;
                 if report.errors.len() < REPORTED_MAX {
-                    report.errors.push(error.to_string());
+                    report.errors.push(SourceError::table(path, error).to_string());
                 }
             }
+            Err(error) => return Err(SourceError::table(path, error)),
         }
-        Ok(())
-    })?;
+    }
     report.on_map = houses.len() as u64;
     Ok((houses, report))
 }

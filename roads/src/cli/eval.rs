@@ -147,7 +147,7 @@ fn read_trips(
     roads: &Roads,
     found: &mut Evaluation,
 ) -> Result<Vec<Trip>, TripsError> {
-    let rows = Rows::open(path, &ProgressBar::hidden())?;
+    let rows = Rows::open(path, &["POLYLINE"], &ProgressBar::hidden())?;
     let polyline = rows.column("POLYLINE")?;
     let rows = rows.collect(|row| Ok(row.text(polyline).to_owned()))?;
     found.read = rows.len();

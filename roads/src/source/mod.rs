@@ -9,11 +9,15 @@ pub(crate) mod xml;
 pub(crate) use crate::input::SourceError;
 use crate::input::open;
 use crate::map::{EDGE_COLUMNS, NODE_COLUMNS};
-use crate::table;
+use crate::table::Table;
+use files::TableError;
 use indicatif::ProgressBar;
 use proto::Point;
 use std::io::Read;
 use std::path::Path;
+
+/// The columns that a table of addresses must have.
+pub(crate) const ADDRESS_COLUMNS: [&str; 4] = ["LON", "LAT", "NUMBER", "STREET"];
 
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,21 +39,43 @@ impl Format {
         let mut start = Vec::new();
         let quiet = ProgressBar::hidden();
         open(path, &quiet)?.bytes.take(512).read_to_end(&mut start).map_err(failed)?;
-        let header = String::from_utf8_lossy(&start);
-        // Spreadsheets put a byte order mark before the header, and quotes around its names.
-        let (mut table, _) = table::reader(start.as_slice()).map_err(failed)?;
-        let columns = table.headers().cloned().unwrap_or_default();
-        let has = |wanted: &[&str]| wanted.iter().all(|name| columns.iter().any(|it| it == *name));
-        match () {
-            () if start.windows(9).any(|window| window == b"OSMHeader") => Ok(Self::Pbf),
-            () if header.trim_start_matches('\u{feff}').trim_start().starts_with('<') => {
-                Ok(Self::Xml)
-            }
-            () if has(&NODE_COLUMNS) => Ok(Self::Nodes),
-            () if has(&EDGE_COLUMNS) => Ok(Self::Edges),
-            () if has(&["LON", "LAT", "NUMBER", "STREET"]) => Ok(Self::Addresses),
-            () => Err(SourceError::Combination { given: format!("{} is neither", path.display()) }),
+        if start.windows(9).any(|window| window == b"OSMHeader") {
+            return Ok(Self::Pbf);
         }
+        if String::from_utf8_lossy(&start)
+            .trim_start_matches('\u{feff}')
+            .trim_start()
+            .starts_with('<')
+        {
+            return Ok(Self::Xml);
+        }
+        Self::of_table(path)
+    }
+
+    /// Returns the kind of table of which the header has the largest share of columns, or names a
+    /// column that it lacks.
+    fn of_table(path: &Path) -> Result<Self, SourceError> {
+        let kinds: [(Self, &[&str]); 3] = [
+            (Self::Nodes, &NODE_COLUMNS),
+            (Self::Edges, &EDGE_COLUMNS),
+            (Self::Addresses, &ADDRESS_COLUMNS),
+        ];
+        let known = kinds.map(|(_, columns)| columns).concat();
+        let table = match Table::open(path, &known, &ProgressBar::hidden()) {
+            Err(SourceError::Table { source: TableError::NoHeader { .. }, .. }) => {
+                let given = format!("{} is neither", path.display());
+                return Err(SourceError::Combination { given });
+            }
+            table => table?,
+        };
+        let share_pct = |(_, columns): &(Self, &[&str])| {
+            100 * columns.iter().filter(|name| table.column(name).is_ok()).count() / columns.len()
+        };
+        let (kind, columns) = kinds.into_iter().max_by_key(share_pct).expect("there are three");
+        for name in columns {
+            table.column(name)?;
+        }
+        Ok(kind)
     }
 }
 

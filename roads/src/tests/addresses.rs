@@ -430,7 +430,7 @@ fn an_address_from_a_table_is_found_and_a_bad_row_is_reported_with_its_line() {
     let plan = BuildInput { sources, ..BuildInput::default() };
     let (network, report) = network(&plan, &indicatif::ProgressBar::hidden()).unwrap();
     let Addresses { on_map, outside, bad_rows, errors } = report.addresses.unwrap();
-    assert_eq!([on_map, outside, bad_rows], [2, 1, 4]);
+    assert_eq!([on_map, outside, bad_rows], [3, 1, 3]);
     for (line, error) in (3..).zip(errors) {
         assert!(error.contains(&format!("line {line}")), "{error}");
     }

@@ -112,6 +112,6 @@ mod tests {
         assert!(matches!(read_city(&files, &|| {}), Err(CompareError::OffRoad("stand"))));
         files.demand = file("none.csv", "pickup_time\nnow\n");
         let error = read_city(&files, &|| {}).unwrap_err().to_string();
-        assert!(error.contains("none.csv has no column pickup_lat"), "{error}");
+        assert!(error.contains("none.csv: line 1: the header has no column pickup_lat"), "{error}");
     }
 }
