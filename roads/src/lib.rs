@@ -19,6 +19,7 @@
 //! * `address` names the street of a place.
 //! * A `feature` is something that a map shows. `atlas` cuts features into tiles, and a
 //!   [`Gazetteer`] finds them by their names.
+//! * [`border`] simplifies the border that a city publishes.
 //! * [`cli`] is `hansom roads`.
 //!
 //! # Not done
@@ -26,6 +27,7 @@
 
 mod address;
 mod atlas;
+pub mod border;
 mod build;
 pub mod cli;
 pub mod demand;

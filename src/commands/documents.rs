@@ -1,11 +1,10 @@
 //! `hansom documents`: shows, sets and restores the configuration that applies on all nodes.
 //! `hansom off` and `hansom on`: the switches among it.
 
-mod border;
-
 use super::input::{BORDER_MIB_MAX, JSON_MIB_MAX, read_text};
 use super::{QueryOptions, ToolError, exchange, finish, request};
 use api::url_path;
+use domain::policy::city::{CORNERS_MAX, RINGS_MAX};
 use forwarding::clock::SystemClock;
 use node::documents::endpoints::{
     DocumentEntry, DocumentIn, DocumentView, DocumentsView, VersionsPage,
@@ -14,11 +13,13 @@ use node::print;
 use proto::WallMs;
 use proto::units::Clock as _;
 use reqwest::Method;
+use roads::border;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const PATH: &str = "/v1/documents";
+const BORDER_LIMITS: border::Limits = border::Limits { rings: RINGS_MAX, corners: CORNERS_MAX };
 
 /// The options of `hansom documents`.
 #[derive(Debug, Clone, clap::Args)]
@@ -254,14 +255,14 @@ async fn set_file(
     if let (Some(file), Some(city)) = (border, body.as_object_mut()) {
         let text = read_text(file, BORDER_MIB_MAX)
             .map_err(|source| DocumentsError::Read { file: file.to_owned(), source })?;
-        let border = border::Border::from_geojson(&text)
+        let border = border::Border::from_geojson(&text, BORDER_LIMITS)
             .map_err(|source| DocumentsError::InvalidBorder { file: file.to_owned(), source })?;
         print::print_message(format_args!("{border}"));
         city.insert("rings".to_owned(), serde_json::json!(border.rings));
     }
     if name.starts_with("city.")
         && let Ok(rings) = serde_json::from_value::<Vec<border::Ring>>(body["rings"].clone())
-        && let Some(place) = border::describe(&rings)
+        && let Some(place) = border::describe(&rings, BORDER_LIMITS)
     {
         print::print_message(format_args!("{place}"));
     }
