@@ -27,7 +27,7 @@ fn read_at_most(input: impl Read, max_mib: u64) -> io::Result<String> {
         let why = format!("it is longer than the limit of {max_mib} MiB");
         return Err(io::Error::new(ErrorKind::FileTooLarge, why));
     }
-    String::from_utf8(bytes).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+    files::read_text(bytes.as_slice())
 }
 
 #[cfg(test)]
@@ -40,5 +40,12 @@ mod tests {
         assert_eq!(longest.len(), 1 << 20);
         let endless = read_at_most(io::repeat(b' '), 1).unwrap_err();
         assert_eq!(endless.to_string(), "it is longer than the limit of 1 MiB");
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_not_part_of_the_text() {
+        for bytes in [&b"\xef\xbb\xbf[]"[..], &b"\xff\xfe[\0]\0"[..]] {
+            assert_eq!(read_at_most(bytes, 1).unwrap(), "[]");
+        }
     }
 }

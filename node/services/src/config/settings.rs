@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
+use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use toml::de::{DeTable, DeValue};
@@ -49,7 +50,7 @@ impl Settings {
     /// Reads a file, without those that it refers to.
     pub(super) fn read(file: &Path) -> Result<Self, ConfigError> {
         let name = file.display();
-        let text = std::fs::read_to_string(file).map_err(|error| {
+        let text = File::open(file).and_then(files::read_text).map_err(|error| {
             let hint = if error.kind() == ErrorKind::NotFound {
                 "; check --config, or create the file with `hansom init`"
             } else {
@@ -112,14 +113,16 @@ impl Settings {
     fn expand(&self, path: &str, value: &mut Value, is_in_json: bool) -> Result<(), ConfigError> {
         if let Some((kind, file)) = file_reference(value) {
             let unusable = |why: String| self.error(path, format_args!("{file}: {why}"));
-            let text = secret_file(file).map_err(unusable)?.secret.0;
             if kind == "file" {
+                let text = secret_file(file).map_err(unusable)?.secret.0;
                 *value = text.into();
                 return Ok(());
             }
             if is_in_json {
                 return Err(unusable("a json_file cannot name another one".to_owned()));
             }
+            let text = File::open(file).and_then(files::read_text);
+            let text = text.map_err(|error| unusable(format!("cannot read it: {error}")))?;
             // An error of the syntax has only its place.
             let mut json: Value =
                 serde_json::from_str(&text).map_err(|error| unusable(error.to_string()))?;
