@@ -213,7 +213,8 @@ export async function readPages(path, field, signal, { cursor, enough = Infinity
  */
 function addTotal(known, more) {
     for (const [field, value] of Object.entries(more))
-        known[field] = typeof value === 'number' ? (known[field] ?? 0) + value : value;
+        if (typeof value === 'object') addTotal((known[field] ??= {}), /** @type {any} */ (value));
+        else known[field] = typeof value === 'number' ? (known[field] ?? 0) + value : value;
     if (known.arrivals) known.mean_wait_sec = Math.floor(known.total_wait_sec / known.arrivals);
 }
 

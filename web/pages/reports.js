@@ -12,11 +12,12 @@ import { hasRole } from '../role.js';
 import { card, empty, failure, head, link, single, table } from '../ui.js';
 import { url } from '../url.js';
 import * as parts from './report-parts.js';
+import { serviceCharts } from './service-chart.js';
 
 const { byCurrency, dateText, METHODS, OUTCOMES, readPages, readTotals, sum } = parts;
 
 /** The views by the value of `by`. @type {Record<string, string>} */
-const VIEWS = { '': 'Rides', day: 'By day', driver: 'By driver', account: 'By account' };
+const VIEWS = { '': 'Rides', day: 'By day', hour: 'Service', driver: 'By driver', account: 'By account' };
 /** The parameters of the address that go to the API. */
 const FILTERS = ['city', 'from', 'to', 'driver_id', 'outcome', 'payment_method', 'for_review'];
 /** @type {[string, string][]} */
@@ -126,15 +127,21 @@ function ridesTable(rows, zone) {
     });
 }
 
+/** Returns each day of a query, also those without rides. @param {URLSearchParams} query */
+function datesOf(query) {
+    const dates = [query.get('from') ?? ''];
+    while (dates.length < parts.DAYS_MAX && dates.at(-1) !== query.get('to'))
+        dates.push(parts.later(dates.at(-1) ?? '', 1));
+    return dates;
+}
+
 /**
- * Returns a column for each day, also for those without rides.
+ * Returns a column for each day.
  * @param {DaybookTotal[]} totals
  * @param {URLSearchParams} query
  */
 function charts(totals, query) {
-    const dates = [query.get('from') ?? ''];
-    while (dates.length < parts.DAYS_MAX && dates.at(-1) !== query.get('to'))
-        dates.push(parts.later(dates.at(-1) ?? '', 1));
+    const dates = datesOf(query);
     return byCurrency(totals).map(({ currency, rows }) => {
         const highest = Math.max(1, ...rows.map((row) => row.total_minor));
         const isShort = dates.length <= LABELLED_MAX;
@@ -224,7 +231,7 @@ function totalsTable(totals, by, query) {
 function totalsCsv(totals, by) {
     const columns = {
         [by]: (/** @type {DaybookTotal} */ row) => row.key,
-        ...(by === 'day' ? {} : parts.plainColumns('name')),
+        ...(by === 'day' || by === 'hour' ? {} : parts.plainColumns('name')),
         ...parts.plainColumns('completed', 'cancelled', 'expired', 'mean_wait_sec', 'distance_m', 'currency'),
         ...parts.amountColumns('total', 'tax', 'platform', 'driver', 'corrections', 'tip', 'cash'),
         ...parts.amountColumns('office_cash', 'adjustments'),
@@ -286,9 +293,10 @@ export async function open({ main, signal, query }) {
             { class: 'choices', 'aria-label': 'Reports' },
             ...Object.entries(VIEWS).map(tab),
         );
-        const top = [h('div', { class: 'filters' }, tabs), ...figures(totals, by === '' || by === 'day')];
+        const top = [h('div', { class: 'filters' }, tabs), ...figures(totals, ['', 'day', 'hour'].includes(by))];
         if (!totals.length)
             return [...top, empty('No such rides in these days.', 'A ride appears here when it has ended.')];
+        if (by === 'hour') return [...top, ...serviceCharts(totals, datesOf(query))];
         const content = list ?? totalsTable(totals, by, query);
         return [...top, ...(by === 'day' ? charts(totals, query) : []), content];
     };

@@ -6,6 +6,7 @@ use crate::text;
 use proto::ids::{BookingId, DriverId, RiderId, TripId};
 use proto::record::VehicleType;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// The firm that sells the rides of a city, as its receipts name it.
@@ -201,6 +202,8 @@ api_enum! {
         Driver,
         /// The rider or sponsor. Only rows that are paid by `ACCOUNT` count.
         Account,
+        /// The day and the hour of the row. Its totals have `waits`.
+        Hour,
     }
 }
 
@@ -208,7 +211,7 @@ api_enum! {
 /// sum of `tax_minor`, `platform_minor`, `driver_minor` and `corrections_minor`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DaybookTotal {
-    /// The date, such as `2026-12-20`, or the id of the driver or rider.
+    /// The date, such as `2026-12-20`, the hour, such as `2026-12-20T07`, or the id of the driver or rider.
     pub key: String,
     /// The name of the driver or rider. Absent for a day, after their erasure, and with
     /// `names_omitted`.
@@ -236,6 +239,10 @@ pub struct DaybookTotal {
     /// The number of these times.
     #[serde(default)]
     pub arrivals: u64,
+    /// For an hour: how many riders have waited each time, in seconds and rounded to ten. Add these
+    /// counts up to get the percentiles of several pages.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub waits: BTreeMap<String, u32>,
     /// What riders pay, tax included, less refunds, reductions and write-offs.
     pub total_minor: i64,
     /// The tax in that amount.

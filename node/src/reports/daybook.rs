@@ -19,6 +19,7 @@ use http_server::extractors::{QueryParams, RequestContext};
 use http_server::problem::Problem;
 use http_server::reader::DataKind;
 use http_server::response::{Json, Reply};
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
@@ -136,7 +137,7 @@ struct Report {
     days: Days,
     /// The position after the last day.
     end: Position,
-    time_zone: String,
+    zone: TimeZone,
     /// One slot of each partition that can have such rows.
     slots: Vec<Slot>,
 }
@@ -205,7 +206,7 @@ impl Report {
             }
         };
         let end = Position::start_of(until);
-        Ok(Self { filter, days, end, time_zone: zone_name(&zone), slots })
+        Ok(Self { filter, days, end, zone, slots })
     }
 
     /// Returns the request for all rows of a partition, without details.
@@ -345,7 +346,7 @@ pub(crate) async fn rows(
         views::row(call.reader(), line, booking, name)
     };
     let page = DaybookPage {
-        time_zone: report.time_zone,
+        time_zone: zone_name(&report.zone),
         rows: lines.into_iter().zip(bookings).map(view).collect::<Result<_, _>>()?,
         next_cursor: next.map(format_position),
     };
@@ -356,14 +357,20 @@ pub(crate) async fn rows(
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum GroupKey<'a> {
     Day(&'a str),
+    /// A day, and its local hour.
+    Hour(&'a str, i8),
     Person(Party),
 }
 
 impl<'a> GroupKey<'a> {
-    fn of(line: &Line, by: DaybookGrouping, days: &'a Days) -> Option<Self> {
+    fn of(line: &Line, by: DaybookGrouping, Report { days, zone, .. }: &'a Report) -> Option<Self> {
         let ride = line.row.ride;
         match by {
             DaybookGrouping::Day => days.date(line.at).map(Self::Day),
+            DaybookGrouping::Hour => {
+                let at = Timestamp::from_millisecond(line.at.0.cast_signed()).ok()?;
+                Some(Self::Hour(days.date(line.at)?, zone.to_datetime(at).hour()))
+            }
             DaybookGrouping::Driver => driver(line).map(Self::Person),
             DaybookGrouping::Account => {
                 let is_billed =
@@ -378,6 +385,9 @@ impl<'a> GroupKey<'a> {
     }
 }
 
+/// How many riders have waited each time, in seconds.
+type Waits = BTreeMap<u32, u32>;
+
 /// Continues a scan, and adds up its rows. With `page_rows`, it stops when the page is full.
 /// Without, it reads to the end or fails, because such a client would take a part for the whole.
 async fn sums<'a>(
@@ -387,9 +397,9 @@ async fn sums<'a>(
     by: DaybookGrouping,
     scan: &mut Scan,
     page_rows: Option<usize>,
-) -> Result<BTreeMap<(GroupKey<'a>, Currency), Sums>, Problem> {
+) -> Result<BTreeMap<(GroupKey<'a>, Currency), (Sums, Waits)>, Problem> {
     let began = app.clock.mono();
-    let mut sums = BTreeMap::<_, Sums>::new();
+    let mut sums = BTreeMap::<_, (Sums, Waits)>::new();
     let mut rows = 0;
     while !scan.is_done() {
         let reads = scan.take_reads(report.end);
@@ -400,8 +410,12 @@ async fn sums<'a>(
         let pages = read(app, context, &requests).await?;
         for ((index, _), DaybookRows { lines, next }) in reads.into_iter().zip(pages) {
             for line in &lines {
-                if let Some(group) = GroupKey::of(line, by, &report.days) {
-                    sums.entry((group, line.row.ride.currency)).or_default().add(&line.row);
+                if let Some(group) = GroupKey::of(line, by, report) {
+                    let (sums, waits) = sums.entry((group, line.row.ride.currency)).or_default();
+                    sums.add(&line.row);
+                    if let Some(wait_s) = line.row.wait_s.filter(|_| by == DaybookGrouping::Hour) {
+                        *waits.entry(wait_s.saturating_add(5) / 10 * 10).or_default() += 1;
+                    }
                 }
             }
             // Rows that the filter leaves out are read too.
@@ -427,7 +441,7 @@ async fn sums<'a>(
 }
 
 access!(totals: STAFF, Filtered);
-/// Adds up the rides of some days, by day, driver or account.
+/// Adds up the rides of some days, by day, hour, driver or account.
 ///
 /// For staff. These are the sums of the rows that `GET /v1/daybook` lists for the same parameters.
 /// If a partition does not respond, the request fails with `RETRY`.
@@ -467,20 +481,19 @@ pub(crate) async fn totals(
     let people = sums.keys().filter(|_| !names_omitted);
     let people = people.filter_map(|(group, _)| group.person()).collect();
     let names = names(&app, context, people).await?;
-    let totals = sums.iter().map(|((group, currency), sums)| match group {
-        GroupKey::Day(date) => {
-            views::total(call.reader(), (*date).to_owned(), None, *currency, sums)
-        }
-        GroupKey::Person(party) => views::total(
-            call.reader(),
-            party.to_string(),
-            names.get(party).map(|it| it.name.clone()),
-            *currency,
-            sums,
-        ),
+    let totals = sums.iter().map(|((group, currency), (sums, waits))| {
+        let key = match group {
+            GroupKey::Day(date) => (*date).to_owned(),
+            GroupKey::Hour(date, hour) => format!("{date}T{hour:02}"),
+            GroupKey::Person(party) => party.to_string(),
+        };
+        let name = group.person().and_then(|party| Some(names.get(&party)?.name.clone()));
+        let waits = waits.iter().map(|(seconds, count)| (seconds.to_string(), *count)).collect();
+        let total = views::total(call.reader(), key, name, *currency, sums);
+        total.map(|total| api::DaybookTotal { waits, ..total })
     });
     let totals = DaybookTotals {
-        time_zone: report.time_zone.clone(),
+        time_zone: zone_name(&report.zone),
         totals: totals.collect::<Result<_, _>>()?,
         names_omitted,
         done_percent: scan.done_percent(report.filter.since, report.end.at.min(app.clock.wall())),

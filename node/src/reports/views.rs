@@ -157,6 +157,7 @@ pub(super) fn total(
         mean_wait_sec: sums.mean_wait_s(),
         total_wait_sec: sums.waits.0,
         arrivals: sums.waits.1,
+        waits: std::collections::BTreeMap::new(),
         total_minor,
         tax_minor,
         platform_minor,
