@@ -24,12 +24,13 @@ const KINDS = {
     TIP: t('Tip after the ride'),
     RAISE: t('Added later'),
     LATE_RIDE: t('Ride after a cancellation'),
+    SPONSOR: t('Paid by a sponsor'),
     CASH_KEPT: t('Cash that you have'),
     REVERSAL: t('Billed twice'),
 };
 
 /** The entries that change what rides have earned, after their end. */
-const EARNINGS = ['TIP', 'RAISE', 'LATE_RIDE', 'REDUCTION', 'WITHHOLD'];
+const EARNINGS = ['TIP', 'RAISE', 'LATE_RIDE', 'SPONSOR', 'REDUCTION', 'WITHHOLD'];
 
 /** @param {Statement['balances'][number]} balance */
 function balanceView({ balance_minor, held_minor, currency }) {

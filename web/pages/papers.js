@@ -34,6 +34,7 @@ const KINDS = {
     TIP: 'Tip after the ride',
     RAISE: 'Bill raised',
     LATE_RIDE: 'Ride after a cancellation',
+    SPONSOR: 'Paid by a sponsor',
     CASH_KEPT: 'Cash received later',
     REVERSAL: 'Billed in another region',
 };
@@ -56,6 +57,7 @@ function statementSums(entries, currency) {
         ['Tips after rides', change('TIP')],
         ['Raised bills', change('RAISE')],
         ['Rides after cancellations', change('LATE_RIDE')],
+        ['Paid by sponsors', change('SPONSOR')],
         ['Reduced bills', change('REDUCTION', 'REVERSAL')],
         ['Credits and debits', change('CREDIT', 'DEBIT', 'WITHHOLD')],
         ['Paid out', change('PAYOUT')],
@@ -164,7 +166,7 @@ async function bill(rider_id, query, city, signal) {
     const columns = [
         { name: 'Time', cell: (row) => h('span', { class: 'when' }, dateAndTime(row.at_ms, time_zone)) },
         { name: 'Reference', cell: (row) => row.reference },
-        { name: 'Passenger', cell: (row) => row.passenger },
+        { name: 'Passenger', cell: (row) => row.passenger ?? (row.sponsor_id && row.rider) },
         { name: 'Ride', cell: what },
         { name: 'Amount', kind: 'number', cell: (row) => money(row.total_minor, row.currency) },
     ];

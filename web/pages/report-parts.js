@@ -27,6 +27,7 @@ export const METHODS = {
     ACCOUNT: 'Account',
     TERMINAL: 'Card terminal',
     EXTERNAL: 'Collected by others',
+    PROMOTION: 'Promotion',
 };
 
 /** The names of outcomes. @type {Record<DaybookRow['outcome'], string>} */
@@ -42,6 +43,7 @@ export const OUTCOMES = {
     TIP: 'Tip after the ride',
     RAISE: 'Bill raised',
     LATE_RIDE: 'Ride after a cancellation',
+    SPONSOR: 'Sponsor’s share',
     CASH_PAYMENT: 'Paid later in cash',
     CREDIT: 'Credit to the driver',
     DEBIT: 'Charge to the driver',
@@ -346,6 +348,7 @@ export function rowsCsv(rows, timeZone) {
         ...plainColumns('taken_by', 'plate', 'driver_licence_number', 'vehicle_licence_number'),
         ...plainColumns('paid_by'),
         ...amountColumns('cash', 'office_cash'),
+        ...plainColumns('sponsor_id'),
     };
     return csv(columns, [...rows].reverse());
 }
