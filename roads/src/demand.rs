@@ -2,7 +2,7 @@
 //!
 //! | table | columns |
 //! |---|---|
-//! | rides | `pickup_time` (`2013-11-18 16:00:00`, or seconds), and for pickup and drop-off each `pickup_node_lat, pickup_node_lon` or else `pickup_lat, pickup_lon`; `passengers` is optional |
+//! | rides | `pickup_time` (`2013-11-18 16:00:00`, a spreadsheet's date, or seconds), and for pickup and drop-off each `pickup_node_lat, pickup_node_lon` or else `pickup_lat, pickup_lon`; `passengers` is optional |
 //! | stands | `node_lat, node_lon` or else `lat, lon` |
 //! | published results | `fleet, policy, rate, wait_mean, wait_p95` |
 //! | traces | `POLYLINE`: a JSON list of positions, each longitude and latitude, every 15 s |
@@ -30,6 +30,10 @@ const RIDE_COLUMNS: [&str; 10] = [
     "dropoff_node_lon",
     "passengers",
 ];
+
+/// The rides of a table are spread over at least a minute, and at most a year.
+const SECONDS_SPAN_MIN: f64 = 60.0;
+const DAYS_SPAN_MAX: f64 = 366.0;
 
 /// One requested ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,13 +76,13 @@ pub fn read_rides(path: &Path) -> Result<Vec<Ride>, SourceError> {
             Some(column) if !row.text(column).is_empty() => row.number(column)?,
             Some(_) | None => 1,
         };
-        let at_s = row.number(at).or_else(|_| calendar_s(row, at))?;
-        Ok((at_s, pickup.read(row)?, dropoff.read(row)?, passengers.max(1)))
+        Ok((TimeCell::read(row, at)?, pickup.read(row)?, dropoff.read(row)?, passengers.max(1)))
     })?;
-    let first_s = rows.iter().map(|row| row.0).fold(f64::INFINITY, f64::min);
-    let mut rides: Vec<Ride> = rows
-        .into_iter()
-        .map(|(at_s, pickup, dropoff, passengers)| {
+    let times: Vec<TimeCell> = rows.iter().map(|row| row.0).collect();
+    let times_s = seconds(&times).map_err(|source| SourceError::table(path, source))?;
+    let first_s = times_s.iter().copied().fold(f64::INFINITY, f64::min);
+    let mut rides: Vec<Ride> = (times_s.into_iter().zip(rows))
+        .map(|(at_s, (_, pickup, dropoff, passengers))| {
             #[expect(
                 clippy::cast_possible_truncation,
                 clippy::cast_sign_loss,
@@ -92,11 +96,56 @@ pub fn read_rides(path: &Path) -> Result<Vec<Ride>, SourceError> {
     Ok(rides)
 }
 
-/// Reads a date with a time as seconds since 1970. Without an offset, it counts as UTC.
-fn calendar_s(row: &Row, column: usize) -> Result<f64, TableError> {
-    let (at, offset) = row.date_time(column)?;
-    let offset_s = offset.map_or(0, |offset| offset.seconds());
-    Ok(at.duration_since(date(1970, 1, 1).into()).as_secs_f64() - f64::from(offset_s))
+/// What a `pickup_time` can mean. A number such as `46085.667` has both readings.
+#[derive(Clone, Copy)]
+struct TimeCell {
+    line: u64,
+    number: Option<f64>,
+    /// Seconds since 1970. A time without an offset counts as UTC.
+    calendar_s: Option<f64>,
+}
+
+impl TimeCell {
+    fn read(row: &Row, column: usize) -> Result<Self, TableError> {
+        let number = row.number(column).ok().filter(|number: &f64| number.is_finite());
+        let calendar_s = match row.date_time(column) {
+            Ok((at, offset)) => {
+                let offset_s = f64::from(offset.map_or(0, |offset| offset.seconds()));
+                Some(at.duration_since(date(1970, 1, 1).into()).as_secs_f64() - offset_s)
+            }
+            Err(_) if number.is_some() => None,
+            Err(error) => return Err(error),
+        };
+        Ok(Self { line: row.line(), number, calendar_s })
+    }
+}
+
+/// Returns all times in seconds. Only the whole column shows whether its numbers are seconds or
+/// the days of a spreadsheet.
+fn seconds(times: &[TimeCell]) -> Result<Vec<f64>, TableError> {
+    let unclear = || TableError::Cell {
+        line: times.iter().find(|it| it.number.is_some()).map_or(0, |it| it.line),
+        column: "pickup_time".to_owned(),
+        problem: "numbers can be seconds or days here; write all times like 2026-03-14 16:30:05"
+            .to_owned(),
+    };
+    let numbers: Option<Vec<f64>> = times.iter().map(|it| it.number).collect();
+    let calendar_s: Option<Vec<f64>> = times.iter().map(|it| it.calendar_s).collect();
+    match (numbers, calendar_s) {
+        (Some(seconds), None) | (None, Some(seconds)) => Ok(seconds),
+        (None, None) => Err(unclear()),
+        (Some(numbers), Some(calendar_s)) => {
+            let first = numbers.iter().copied().fold(f64::INFINITY, f64::min);
+            let span = numbers.iter().map(|number| number - first).fold(0.0, f64::max);
+            if span > DAYS_SPAN_MAX || numbers.iter().all(|number| number.fract() == 0.0) {
+                Ok(numbers)
+            } else if span < SECONDS_SPAN_MIN {
+                Ok(calendar_s)
+            } else {
+                Err(unclear())
+            }
+        }
+    }
 }
 
 /// Time between two positions of a trace, in seconds.
@@ -196,6 +245,30 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let rides = read_rides(&file(dir.path(), "d.csv", text)).unwrap();
         assert_eq!((rides[0].at_ms, rides[1].at_ms), (0, 1_500));
+    }
+
+    #[test]
+    fn times_are_seconds_or_dates_or_the_days_of_a_spreadsheet() {
+        let dir = tempfile::tempdir().unwrap();
+        let second_ms = |[first, second]: [&str; 2]| {
+            let header = "pickup_time,pickup_lat,pickup_lon,dropoff_lat,dropoff_lon";
+            let text = format!("{header}\n{first},1,2,3,4\n{second},1,2,3,4\n");
+            let rides = read_rides(&file(dir.path(), "d.csv", &text));
+            rides.map(|rides| rides[1].at_ms).map_err(|error| error.to_string())
+        };
+        for times in [
+            ["46085.666666667", "46085.708333333"],
+            ["2026-03-04 16:00", "46085.708333333"],
+            ["2026-03-04T16:00Z", "2026-03-04T18:00+01:00"],
+            ["46085.5", "49685.5"],
+        ] {
+            assert_eq!(second_ms(times), Ok(3_600_000), "{times:?}");
+        }
+        assert_eq!(second_ms(["46085", "46090"]), Ok(5_000));
+        for times in [["46085.5", "46185.5"], ["30", "2026-03-04 16:00"]] {
+            let error = second_ms(times).unwrap_err();
+            assert!(error.contains("line 2, column pickup_time: numbers"), "{error}");
+        }
     }
 
     #[test]
