@@ -1,7 +1,7 @@
 //! Opens the files that are read, compressed or not.
 
 use crate::limits::{Budget, Limit, LimitError};
-use files::TableError;
+use files::{TableError, Text};
 use flate2::read::MultiGzDecoder;
 use indicatif::ProgressBar;
 use std::fs::File;
@@ -88,6 +88,13 @@ pub(crate) fn open(path: &Path, bar: &ProgressBar) -> Result<Input, SourceError>
     Ok(Input { bytes: Box::new(BufReader::with_capacity(1 << 16, unpacked)), read_from_disk })
 }
 
+/// Opens a file as [`open`] does, and decodes it to UTF-8.
+pub(crate) fn open_text(path: &Path, bar: &ProgressBar) -> Result<Box<dyn BufRead>, SourceError> {
+    let text = Text::new(open(path, bar)?.bytes);
+    let text = text.map_err(|source| SourceError::Read { path: path.into(), source })?;
+    Ok(Box::new(BufReader::with_capacity(1 << 16, text)))
+}
+
 /// Counts the bytes that are read.
 struct Counted<R> {
     file: R,
@@ -118,14 +125,14 @@ impl<R: Read> Read for Gzip<R> {
 
 /// Bounds the items of a parser that holds a whole item in memory. Reading fails once an item is too long.
 pub(crate) struct ItemReader {
-    bytes: Box<dyn BufRead + Send>,
+    bytes: Box<dyn BufRead>,
     limit: Limit,
     item_bytes: u64,
 }
 
 impl ItemReader {
-    pub(crate) fn new(input: Input, limit: Limit) -> Self {
-        Self { bytes: input.bytes, limit, item_bytes: 0 }
+    pub(crate) fn new(bytes: Box<dyn BufRead>, limit: Limit) -> Self {
+        Self { bytes, limit, item_bytes: 0 }
     }
 
     /// Begins to count the next item.

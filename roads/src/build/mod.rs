@@ -37,6 +37,11 @@ use turns::{Junctions, TurnCostModel, Turns};
 /// Maximum number of nodes, edges or turns that a source may have. Numbers have 32 bits, and memory
 /// is limited.
 const ELEMENTS_MAX: usize = 1 << 28;
+/// The share of its streets that a map may lose, in percent. The border of an extract costs a few
+/// percent, and a sixth if the extract is as small as a town's centre.
+const LOST_PCT_MAX: u64 = 33;
+/// A map may always lose this many streets or kilometres, so that a small one can be built.
+const LOST_FREE: u64 = 20;
 
 /// Why a build failed.
 #[derive(Debug, thiserror::Error)]
@@ -50,6 +55,16 @@ pub enum BuildError {
     /// No street leads to the others and back.
     #[error("the source has no streets that cars can enter and leave again")]
     Empty,
+    /// Many streets have fewer than two nodes with valid coordinates.
+    #[error(
+        "the map lacks the nodes of {lost} of its {all} streets; get an extract with the nodes of its ways"
+    )]
+    MissingNodes { lost: u64, all: u64 },
+    /// Many streets are outside the largest connected network, which alone is kept.
+    #[error(
+        "{lost_km} of the map's {all_km} km of streets are not connected to the rest; get an extract of one area, with the roads between its towns"
+    )]
+    Disconnected { lost_km: u64, all_km: u64 },
     /// The source exceeds a limit of this program.
     #[error("it has {count} {what}, more than {ELEMENTS_MAX}: cut out a smaller area first")]
     TooLarge {
@@ -175,6 +190,10 @@ fn check_junctions(
     Ok(())
 }
 
+const fn is_much(lost: u64, all: u64) -> bool {
+    lost > LOST_FREE && lost * 100 > all * LOST_PCT_MAX
+}
+
 /// Makes a network from the streets of an OpenStreetMap file.
 fn from_survey(
     survey: &SourceStreets,
@@ -185,6 +204,10 @@ fn from_survey(
     let uses = survey.ways.iter().flat_map(|way| &way.nodes).copied();
     check_junctions(survey.nodes.len(), uses, |node| survey.ids[node as usize])?;
     let streets = streets::split_at_junctions(survey, &mut read);
+    let drawn = streets.chunk_by(|a, b| a.way == b.way).count() as u64;
+    if is_much(read.streets - drawn, read.streets) {
+        return Err(BuildError::MissingNodes { lost: read.streets - drawn, all: read.streets });
+    }
     let grid = Grid::from_streets(streets, survey.nodes.len());
     let forbidden = restrictions::forbidden_sequences(survey, &grid, &mut read);
     let junctions = Junctions {
@@ -196,6 +219,10 @@ fn from_survey(
     let prices = if left_hand { TurnCostModel::Left } else { TurnCostModel::Right };
     let report = Report { read, ..Report::default() };
     let (network, report) = from_grid(&grid, &forbidden, &junctions, prices, report)?;
+    let (lost_km, all_km) = (report.edge_km_dropped, report.edge_km_dropped + report.edge_km);
+    if is_much(lost_km, all_km) {
+        return Err(BuildError::Disconnected { lost_km, all_km });
+    }
     Ok((Network { names: survey.names.clone(), is_at_speed_limits: true, ..network }, report))
 }
 

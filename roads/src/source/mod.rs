@@ -7,7 +7,7 @@ pub(crate) mod pbf;
 pub(crate) mod xml;
 
 pub(crate) use crate::input::SourceError;
-use crate::input::open;
+use crate::input::{open, open_text};
 use crate::map::{EDGE_COLUMNS, NODE_COLUMNS};
 use crate::table::Table;
 use files::TableError;
@@ -42,14 +42,10 @@ impl Format {
         if start.windows(9).any(|window| window == b"OSMHeader") {
             return Ok(Self::Pbf);
         }
-        if String::from_utf8_lossy(&start)
-            .trim_start_matches('\u{feff}')
-            .trim_start()
-            .starts_with('<')
-        {
-            return Ok(Self::Xml);
+        match open_text(path, &quiet)?.fill_buf().map_err(failed)?.trim_ascii_start() {
+            [b'<', ..] => Ok(Self::Xml),
+            _ => Self::of_table(path),
         }
-        Self::of_table(path)
     }
 
     /// Returns the kind of table of which the header has the largest share of columns, or names a

@@ -1,7 +1,8 @@
 //! Reads OpenStreetMap as XML, with the crate `quick-xml`.
 
+use super::features::text;
 use super::{Element, Member, MemberKind, Tags};
-use crate::input::{ItemReader, SourceError, open};
+use crate::input::{ItemReader, SourceError, open_text};
 use crate::limits::{DEPTH, ELEMENT_BYTES, Limit, TEXT_BYTES};
 use indicatif::ProgressBar;
 use proto::Point;
@@ -51,10 +52,11 @@ pub(crate) fn read(
     each: &mut dyn FnMut(Element<'_>),
 ) -> Result<(), SourceError> {
     let mut reader =
-        quick_xml::Reader::from_reader(ItemReader::new(open(path, bar)?, ELEMENT_BYTES));
+        quick_xml::Reader::from_reader(ItemReader::new(open_text(path, bar)?, ELEMENT_BYTES));
     let mut buffer = Vec::new();
     let mut open = OpenElement::default();
     let mut depth = 0;
+    let mut is_in_remark = false;
     loop {
         buffer.clear();
         // An open element keeps its children in memory, so they count towards its size.
@@ -63,9 +65,11 @@ pub(crate) fn read(
         }
         let event = reader.read_event_into(&mut buffer);
         let step = match event {
-            Ok(Event::Eof) => return Ok(()),
+            Ok(Event::Eof) if depth == 0 => return Ok(()),
+            Ok(Event::Eof) => Err("the map ends before its last tag; download it again".to_owned()),
             Ok(Event::Start(start)) => {
                 depth += 1;
+                is_in_remark = start.name().0 == "remark";
                 check(DEPTH, depth).and_then(|()| open.enter(&start))
             }
             Ok(Event::Empty(start)) => open.enter(&start).map(|()| {
@@ -75,10 +79,16 @@ pub(crate) fn read(
             }),
             Ok(Event::End(end)) => {
                 depth -= 1; // the library refuses an end without a start
+                is_in_remark = false;
                 if Kind::from_name(end.name().0) != Kind::None {
                     open.leave(each);
                 }
                 Ok(())
+            }
+            // When Overpass runs out of time or memory, it ends the map in good order.
+            Ok(Event::Text(remark)) if is_in_remark && remark.contains("error") => {
+                let remark = text(remark.trim());
+                Err(format!("the map is incomplete ({remark}); download a smaller area"))
             }
             Ok(
                 Event::Text(_)

@@ -1,10 +1,9 @@
 //! Builds from generated XML and tables at and beyond the limits. PBF has its tests beside its
 //! reader.
 
-use crate::build::{BuildInput, network};
+use super::files::{assert_refused, build};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use indicatif::ProgressBar;
 use std::io::Write;
 
 const MIB: usize = 1 << 20;
@@ -13,24 +12,6 @@ const STREET: &str = r#"<node id="1" lat="41" lon="-8"/><node id="2" lat="41.001
 const JUNCTIONS: &str = "node,lat,lon\n0,41,-8\n1,41.001,-8\n";
 const EDGES_HEADER: &str = "from,to,length_km,travel_time_s\n";
 const ADDRESSES_HEADER: &str = "LON,LAT,NUMBER,STREET\n";
-
-/// Builds a network from files with these contents, and returns the error's message.
-fn build(files: &[&[u8]]) -> Result<(), String> {
-    let dir = tempfile::tempdir().unwrap();
-    let mut plan = BuildInput::default();
-    for (number, bytes) in files.iter().enumerate() {
-        let path = dir.path().join(number.to_string());
-        std::fs::write(&path, bytes).unwrap();
-        plan.sources.push(path);
-    }
-    network(&plan, &ProgressBar::hidden()).map(drop).map_err(|error| error.to_string())
-}
-
-#[track_caller]
-fn assert_refused(files: &[&[u8]], why: &str) {
-    let problem = build(files).unwrap_err();
-    assert!(problem.contains(why), "{problem}");
-}
 
 /// Returns a map of one street and further elements.
 fn osm(further: &str) -> Vec<u8> {
@@ -47,12 +28,12 @@ fn gzip(text: &str) -> Vec<u8> {
 fn xml_is_limited_in_its_texts_and_its_depth() {
     let named =
         |bytes| osm(&format!(r#"<way id="2"><tag k="name" v="{}"/></way>"#, "a".repeat(bytes)));
-    assert_eq!(build(&[&named(16 << 10)]), Ok(()));
+    build(&[&named(16 << 10)]).unwrap();
     assert_refused(&[&named((16 << 10) + 1)], "16384 bytes in one text");
     assert_refused(&[&osm(&format!("<{}/>", "a".repeat(MIB)))], "16384 bytes in one text");
 
     let nested = |depth| osm(&("<a>".repeat(depth) + &"</a>".repeat(depth)).repeat(2));
-    assert_eq!(build(&[&nested(15)]), Ok(()));
+    build(&[&nested(15)]).unwrap();
     assert_refused(&[&nested(16)], "16 levels");
     assert_refused(&[b"<osm></osm></osm>"], "</osm>");
 }
@@ -64,14 +45,14 @@ fn an_element_is_limited_with_its_children_and_a_file_may_have_many() {
         assert_refused(&[&osm(&element)], "16777216 bytes in one element");
     }
     let way = format!(r#"<way id="2">{}</way>"#, " ".repeat(MIB));
-    assert_eq!(build(&[&osm(&way.repeat(17))]), Ok(()));
+    build(&[&osm(&way.repeat(17))]).unwrap();
 }
 
 #[test]
 fn a_row_is_limited_and_a_table_may_have_many() {
     let row = |bytes| format!("-8,41,1,{}\n", "a".repeat(bytes));
     let many = format!("{ADDRESSES_HEADER}{}", row(MIB / 2).repeat(3));
-    assert_eq!(build(&[&osm(""), many.as_bytes()]), Ok(()));
+    build(&[&osm(""), many.as_bytes()]).unwrap();
     for table in [
         format!("{ADDRESSES_HEADER}{}", row(2 * MIB)),
         format!("{ADDRESSES_HEADER}-8,41,1,\"never closed\n{}", row(10).repeat(100_000)),
@@ -96,7 +77,7 @@ fn gzip_is_limited_by_its_ratio_and_not_by_its_size() {
     let comment = format!("<!--{comment}-->");
     let comments = gzip(&comment).repeat(16 * MIB / comment.len());
     let large = [gzip("<osm>"), comments, gzip(STREET), gzip("</osm>")].concat();
-    assert_eq!(build(&[&large]), Ok(()));
+    build(&[&large]).unwrap();
 }
 
 #[test]
@@ -110,7 +91,7 @@ fn a_junction_is_limited_in_its_streets() {
         };
         osm(&(3..).take(count).map(way).collect::<String>())
     };
-    assert_eq!(build(&[&ways(99)]), Ok(()));
+    build(&[&ways(99)]).unwrap();
     assert_refused(&[&ways(100)], "node 1: it has more than 100 streets");
 
     let nodes: String = (2..=101).map(|node| format!("{node},41.{node:04},-8.001\n")).collect();
