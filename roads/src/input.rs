@@ -49,6 +49,17 @@ pub enum SourceError {
     /// A table has a header but no rows.
     #[error("{path} has no rows", path = path.display())]
     Empty { path: PathBuf },
+    /// Most rows of a list of addresses cannot be used.
+    #[error("{bad} of {rows} rows cannot be used, such as {first}")]
+    BadRows {
+        bad: u64,
+        rows: u64,
+        /// The file and line of the first, and what is wrong with it.
+        first: String,
+    },
+    /// A list of addresses is of another place.
+    #[error("no address of {path} is on the map; check that longitude and latitude are not swapped", path = path.display())]
+    OffMap { path: PathBuf },
     /// The given files cannot be used together.
     #[error(
         "give one OpenStreetMap file (.osm.pbf, .osm, .osm.gz) with an optional table of addresses (LON,LAT,NUMBER,STREET), or two tables: nodes (node,lat,lon) and edges (from,to,length_km,travel_time_s); {given}"

@@ -1,35 +1,44 @@
-//! Reads a table of addresses, for towns whose map has few houses. It has the columns of
-//! OpenAddresses (<https://github.com/openaddresses/openaddresses>).
+//! Reads a list of addresses, for towns whose map has few houses. It has the fields of
+//! OpenAddresses (<https://github.com/openaddresses/openaddresses>), as a table or as a GeoJSON
+//! feature on each line.
 
 use crate::feature::{Feature, Kind};
 use crate::geometry::bounding_box;
-use crate::input::SourceError;
+use crate::input::{SourceError, open_text};
 use crate::network::Network;
 use crate::report::Addresses;
-use crate::source::ADDRESS_COLUMNS;
 use crate::source::features::{postal, text};
+use crate::source::{ADDRESS_COLUMNS, Format};
 use crate::table::{PointColumns, Table};
-use files::TableError;
+use files::{ROW_BYTES_MAX, TableError, column_key};
+use geojson::GeometryValue;
 use indicatif::ProgressBar;
 use proto::Point;
+use serde_json::Value;
+use std::io::{BufRead, Read};
 use std::path::Path;
 
 /// A house may be this far outside the box of all streets, in degrees. That is about a kilometre.
 const MARGIN_DEG: f64 = 0.01;
 /// Maximum number of bad rows that the report describes.
 const REPORTED_MAX: usize = 20;
+/// The texts of an address. A table must have the first two.
+const FIELDS: [&str; 4] = ["number", "street", "city", "postcode"];
+const NOT_A_FEATURE: &str =
+    "it is not one GeoJSON feature; `ogr2ogr -f GeoJSONSeq` writes one on each line";
 
-/// Returns the houses of a table that are on the map. A bad row is counted and skipped, because
-/// such files are merged from many sources, and few are clean.
+/// A house, or what is wrong with its row.
+type Listed = Result<Feature, String>;
+
+/// Returns the houses of a list that are on the map. A bad row is reported and skipped, because
+/// such files are merged from many sources, and few are clean. A list is refused if most of its
+/// rows are bad, or none is on the map.
 pub(super) fn read(
     path: &Path,
+    format: Format,
     network: &Network,
     bar: &ProgressBar,
 ) -> Result<(Vec<Feature>, Addresses), SourceError> {
-    let table = Table::open(path, &ADDRESS_COLUMNS, bar)?;
-    let point = PointColumns { lat: table.column("LAT")?, lng: table.column("LON")? };
-    let (number, street) = (table.column("NUMBER")?, table.column("STREET")?);
-    let [town, postcode] = ["CITY", "POSTCODE"].map(|name| table.column(name).ok());
     let streets = bounding_box((0..network.streets()).flat_map(|it| network.line_of(it)));
     let is_on_map = |at: Point| {
         streets.is_some_and(|[a, b]| {
@@ -38,33 +47,105 @@ pub(super) fn read(
         })
     };
     let (mut houses, mut report) = (Vec::new(), Addresses::default());
-    for row in table.rows {
-        let house = row.and_then(|row| {
-            let optional = |column: Option<usize>| column.map_or("", |it| row.text(it));
-            let required = |column| match row.text(column) {
-                "" => Err(row.error(column, "is empty")),
-                value => Ok(text(value)),
-            };
-            Ok(Feature {
-                name: required(number)?,
-                street: required(street)?,
-                town: text(optional(town)),
-                postal: postal(optional(postcode), ""),
-                ..Feature::nameless(Kind::Address, vec![point.read(&row)?])
-            })
-        });
-        match house {
-            Ok(house) if is_on_map(house.line[0]) => houses.push(house),
-            Ok(_) => report.outside += 1,
-            Err(error @ TableError::Cell { .. }) => {
-                report.bad_rows += 1;
-                if report.errors.len() < REPORTED_MAX {
-                    report.errors.push(SourceError::table(path, error).to_string());
-                }
+    let mut add = |house: Listed| match house {
+        Ok(house) if is_on_map(house.line[0]) => houses.push(house),
+        Ok(_) => report.outside += 1,
+        Err(problem) => {
+            report.bad_rows += 1;
+            if report.errors.len() < REPORTED_MAX {
+                report.errors.push(format!("{}: {problem}", path.display()));
             }
+        }
+    };
+    if format == Format::AddressLines {
+        read_lines(path, bar, &mut add)?;
+    } else {
+        read_table(path, bar, &mut add)?;
+    }
+    report.on_map = houses.len() as u64;
+    let rows = report.on_map + report.outside + report.bad_rows;
+    if rows == 0 {
+        return Err(SourceError::Empty { path: path.into() });
+    }
+    if report.bad_rows > rows / 2 {
+        let first = report.errors.swap_remove(0);
+        return Err(SourceError::BadRows { bad: report.bad_rows, rows, first });
+    }
+    if houses.is_empty() {
+        return Err(SourceError::OffMap { path: path.into() });
+    }
+    Ok((houses, report))
+}
+
+fn house(at: Point, [number, street, city, postcode]: [&str; 4]) -> Result<Feature, &'static str> {
+    if number.is_empty() || street.is_empty() {
+        return Err("it lacks its number or its street");
+    }
+    Ok(Feature {
+        name: text(number),
+        street: text(street),
+        town: text(city),
+        postal: postal(postcode, ""),
+        ..Feature::nameless(Kind::Address, vec![at])
+    })
+}
+
+fn read_table(
+    path: &Path,
+    bar: &ProgressBar,
+    add: &mut dyn FnMut(Listed),
+) -> Result<(), SourceError> {
+    let table = Table::open(path, &[&ADDRESS_COLUMNS[..], &FIELDS[2..]].concat(), bar)?;
+    let point = PointColumns { lat: table.column("LAT")?, lng: table.column("LON")? };
+    let columns = FIELDS.map(|name| table.column(name).ok());
+    for row in table.rows {
+        match row.and_then(|row| Ok((point.read(&row)?, row))) {
+            Ok((at, row)) => {
+                let fields = columns.map(|column| column.map_or("", |it| row.text(it)));
+                add(house(at, fields).map_err(|problem| format!("line {}: {problem}", row.line())));
+            }
+            Err(error @ TableError::Cell { .. }) => add(Err(error.to_string())),
             Err(error) => return Err(SourceError::table(path, error)),
         }
     }
-    report.on_map = houses.len() as u64;
-    Ok((houses, report))
+    Ok(())
+}
+
+fn read_lines(
+    path: &Path,
+    bar: &ProgressBar,
+    add: &mut dyn FnMut(Listed),
+) -> Result<(), SourceError> {
+    let mut input = open_text(path, bar)?;
+    let mut json = Vec::new();
+    for line in 1.. {
+        let broken = |problem| SourceError::table(path, TableError::Broken { line, problem });
+        json.clear();
+        match input.by_ref().take(ROW_BYTES_MAX as u64).read_until(b'\n', &mut json) {
+            Ok(0) => break,
+            Ok(ROW_BYTES_MAX) => return Err(broken(NOT_A_FEATURE.to_owned())),
+            Ok(_) if json.trim_ascii().is_empty() => {}
+            Ok(_) => add(parse_feature(&json).map_err(|problem| format!("line {line}: {problem}"))),
+            Err(error) => return Err(broken(error.to_string())),
+        }
+    }
+    Ok(())
+}
+
+fn parse_feature(json: &[u8]) -> Listed {
+    let feature: geojson::Feature = serde_json::from_slice(json).map_err(|_| NOT_A_FEATURE)?;
+    let Some(GeometryValue::Point { coordinates }) = feature.geometry.map(|it| it.value) else {
+        return Err("its geometry is not a point".to_owned());
+    };
+    let [lng, lat, ..] = *coordinates.as_slice() else {
+        return Err("its point lacks its longitude or latitude".to_owned());
+    };
+    let at = Point::from_degrees(lat, lng).map_err(|error| error.to_string())?;
+    let properties = feature.properties.unwrap_or_default();
+    let fields = FIELDS.map(|name| match properties.iter().find(|it| column_key(it.0) == name) {
+        Some((_, Value::String(text))) => text.trim().to_owned(),
+        Some((_, Value::Number(number))) => number.to_string(),
+        Some(_) | None => String::new(),
+    });
+    Ok(house(at, fields.each_ref().map(String::as_str))?)
 }

@@ -102,8 +102,8 @@ pub(crate) fn network(
     let (mut formats, mut paths, mut address_table) = (Vec::new(), Vec::new(), None);
     for path in &plan.sources {
         let format = Format::detect(path)?;
-        if format == Format::Addresses && address_table.is_none() {
-            address_table = Some(path);
+        if matches!(format, Format::Addresses | Format::AddressLines) && address_table.is_none() {
+            address_table = Some((path, format));
         } else {
             formats.push(format);
             paths.push(path);
@@ -117,14 +117,15 @@ pub(crate) fn network(
     let (network, mut report) = match (&formats[..], &paths[..]) {
         ([format @ (Format::Pbf | Format::Xml)], [path]) => {
             let passes = 2 + features::FILE_PASSES; // the survey reads it twice
-            bar.set_length(total * passes + address_table.map_or(0, bytes));
+            bar.set_length(total * passes + address_table.map_or(0, |(path, _)| bytes(path)));
             let vehicle = if plan.taxi_lanes { Vehicle::Taxi } else { Vehicle::Car };
             let survey = SourceStreets::read(path, *format, vehicle, bar, &mut read)?;
             bar.set_message("cutting streets");
             let (network, report) = from_survey(&survey, plan.left_hand, read)?;
             drop(survey);
             bar.set_message("reading water, parks and places");
-            let read = address_table.map(|table| addresses::read(table, &network, bar));
+            let read =
+                address_table.map(|(path, format)| addresses::read(path, format, &network, bar));
             let (houses, addresses) = read.transpose()?.unzip();
             let features =
                 features::read(path, *format, &network, houses.unwrap_or_default(), bar)?;

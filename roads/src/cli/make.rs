@@ -9,10 +9,10 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// One OpenStreetMap file (.osm.pbf, .osm or .osm.gz), and optionally a table of further
-    /// addresses (columns LON,LAT,NUMBER,STREET,CITY,POSTCODE, as from OpenAddresses); or two
-    /// tables (.csv or .csv.gz), in any order: nodes (columns node,lat,lon; node counts from 0) and
-    /// directed edges (columns from,to,length_km,travel_time_s). The content of a file decides its
-    /// format, not its name.
+    /// addresses (columns LON,LAT,NUMBER,STREET,CITY,POSTCODE, or the GeoJSON lines of
+    /// OpenAddresses); or two tables (.csv or .csv.gz), in any order: nodes (columns node,lat,lon;
+    /// node counts from 0) and directed edges (columns from,to,length_km,travel_time_s). The
+    /// content of a file decides its format, not its name.
     #[arg(required = true, num_args = 1..=2, value_name = "SOURCE")]
     sources: Vec<PathBuf>,
     /// File to write the streets to.

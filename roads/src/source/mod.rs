@@ -30,6 +30,8 @@ pub(crate) enum Format {
     Edges,
     /// A table of houses, in the columns of OpenAddresses.
     Addresses,
+    /// The same houses as a GeoJSON feature on each line.
+    AddressLines,
 }
 
 impl Format {
@@ -44,6 +46,7 @@ impl Format {
         }
         match open_text(path, &quiet)?.fill_buf().map_err(failed)?.trim_ascii_start() {
             [b'<', ..] => Ok(Self::Xml),
+            [b'{', ..] => Ok(Self::AddressLines),
             _ => Self::of_table(path),
         }
     }
@@ -130,7 +133,7 @@ pub(crate) fn read(
     match format {
         Format::Pbf => pbf::read(path, bar, each),
         Format::Xml => xml::read(path, bar, each),
-        Format::Nodes | Format::Edges | Format::Addresses => {
+        Format::Nodes | Format::Edges | Format::Addresses | Format::AddressLines => {
             Err(SourceError::Combination { given: format!("{} is a table", path.display()) })
         }
     }

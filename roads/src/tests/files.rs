@@ -69,3 +69,52 @@ fn a_map_may_be_in_utf16() {
     let (roads, _) = build(&[&utf16(&xml)]).unwrap();
     assert_eq!(roads.network().names, ["Mühlweg"]);
 }
+
+const HOUSES: &str = "LON,LAT,NUMBER,STREET\n11.5001,48.105,4,Mühlweg\n11.5001,48.115,9,Mühlweg\n";
+
+fn feature(lat: f64, number: &str) -> String {
+    let geometry = format!(r#"{{"type": "Point", "coordinates": [11.5001, {lat}]}}"#);
+    let properties = format!(r#"{{"number": {number}, "street": "Mühlweg", "postcode": null}}"#);
+    format!(r#"{{"type": "Feature", "properties": {properties}, "geometry": {geometry}}}"#)
+}
+
+#[test]
+fn each_form_of_a_list_of_addresses_gives_the_same_houses() {
+    let map = osm("Mühlweg", "");
+    let features = |list: &[u8]| {
+        let (roads, report) = build(&[map.as_bytes(), list]).unwrap();
+        assert_eq!(report.addresses.unwrap().bad_rows, 0);
+        roads.network().features.clone()
+    };
+    let lines = format!("{}\r\n\r\n{}", feature(48.105, "\"4\""), feature(48.115, "9"));
+    let expected = features(HOUSES.as_bytes());
+    for list in [
+        HOUSES.replace("LON,LAT,NUMBER,STREET", "lon,Lat,number,street").into_bytes(),
+        HOUSES.replace(',', ", ").into_bytes(),
+        HOUSES.replace(',', ";").replace('.', ",").into_bytes(),
+        format!("Houses, by street\n,,,\n{HOUSES},,,\n").into_bytes(),
+        HOUSES.chars().map(|it| u8::try_from(it).unwrap()).collect(),
+        utf16(HOUSES),
+        utf16(&lines),
+        lines.into_bytes(),
+    ] {
+        assert_eq!(features(&list), expected, "{}", String::from_utf8_lossy(&list));
+    }
+}
+
+#[test]
+fn a_list_of_addresses_that_gives_little_is_refused_with_the_cause() {
+    let collection =
+        format!(r#"{{"type": "FeatureCollection", "features": [{}]}}"#, feature(48.1, "4"));
+    for (list, why) in [
+        (HOUSES.replace("LON,LAT", "LAT,LON"), "swapped"),
+        (HOUSES.replace("48.1", "5331"), "2 of 2 rows"),
+        (HOUSES.replace("STREET", "ROAD"), "no column STREET"),
+        (HOUSES.replace(",4,", ",4,\""), "line 2: a quotation mark is never closed"),
+        ("LON,LAT,NUMBER,STREET\n".to_owned(), "has no rows"),
+        (feature(48.1, "4").replace("11.5001, 48.1", ""), "line 1: "),
+        (collection, "one on each line"),
+    ] {
+        assert_refused(&[osm("Mühlweg", "").as_bytes(), list.as_bytes()], why);
+    }
+}
