@@ -2,6 +2,7 @@
 //! tested too, if `HANSOM_DATA` names the directory with its data.
 
 mod addresses;
+mod callers;
 mod files;
 mod limits;
 mod map;

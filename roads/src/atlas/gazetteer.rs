@@ -12,9 +12,11 @@ pub(crate) mod localities;
 mod postcodes;
 mod query;
 mod spellings;
+pub(crate) mod street_keys;
 mod words;
 
 pub use words::unmatched_words;
+pub(crate) use words::unpadded;
 
 use crate::feature::{Feature, Geometry, Kind};
 use crate::geometry::{metres, number, whole};
@@ -339,7 +341,8 @@ impl Gazetteer {
         let number: Vec<String> = rest.iter().filter(|word| !is_own_town(word)).cloned().collect();
         // Some maps have more in a house's number, as in `23, Bayside Mall`.
         let is_mapped = || {
-            entries::houses_with(postcode, &index.entries).any(|(_, house)| house.words == number)
+            entries::houses_with(postcode, &index.entries)
+                .any(|(_, house)| house.has_number(&number))
         };
         if is_house_number(&number) || is_number(&number[0]) && is_mapped() {
             let mut results =

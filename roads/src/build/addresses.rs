@@ -2,6 +2,7 @@
 //! OpenAddresses (<https://github.com/openaddresses/openaddresses>), as a table or as a GeoJSON
 //! feature on each line.
 
+use crate::atlas::gazetteer::street_keys::StreetKeys;
 use crate::feature::{Feature, Kind};
 use crate::geometry::bounding_box;
 use crate::input::{SourceError, open_text};
@@ -15,12 +16,14 @@ use geojson::GeometryValue;
 use indicatif::ProgressBar;
 use proto::Point;
 use serde_json::Value;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Read};
 use std::path::Path;
 
 /// A house may be this far outside the box of all streets, in degrees. That is about a kilometre.
 const MARGIN_DEG: f64 = 0.01;
-/// Maximum number of bad rows that the report describes.
+/// Maximum number of bad rows, and of unknown streets, that the report describes.
 const REPORTED_MAX: usize = 20;
 /// The texts of an address. A table must have the first two.
 const FIELDS: [&str; 4] = ["number", "street", "city", "postcode"];
@@ -37,6 +40,7 @@ pub(super) fn read(
     path: &Path,
     format: Format,
     network: &Network,
+    features: &[Feature],
     bar: &ProgressBar,
 ) -> Result<(Vec<Feature>, Addresses), SourceError> {
     let streets = bounding_box((0..network.streets()).flat_map(|it| network.line_of(it)));
@@ -74,7 +78,27 @@ pub(super) fn read(
     if houses.is_empty() {
         return Err(SourceError::OffMap { path: path.into() });
     }
+    report.unknown_streets = unknown_streets(&houses, features);
+    report.without_street = report.unknown_streets.iter().map(|(_, count)| count).sum();
+    report.unknown_streets.truncate(REPORTED_MAX);
     Ok((houses, report))
+}
+
+/// Returns the streets of `houses` that the map has under none of their names, each with its number
+/// of houses. The largest comes first.
+fn unknown_streets(houses: &[Feature], map: &[Feature]) -> Vec<(String, u64)> {
+    let keys = StreetKeys::default();
+    let ways = map.iter().filter(|it| it.kind.is_way());
+    let names = ways.flat_map(|way| way.aliases.split(';').chain([way.name.as_str()]));
+    let known: BTreeSet<String> = names.map(|name| keys.of_name(name)).collect();
+    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+    for house in houses {
+        *counts.entry(&house.street).or_default() += 1;
+    }
+    counts.retain(|street, _| !known.contains(&keys.of_name(street)));
+    let mut unknown = Vec::from_iter(counts.into_iter().map(|(name, count)| (name.into(), count)));
+    unknown.sort_by_key(|(_, count)| Reverse(*count));
+    unknown
 }
 
 fn house(at: Point, [number, street, city, postcode]: [&str; 4]) -> Result<Feature, &'static str> {

@@ -6,6 +6,8 @@
 
 use super::entrances;
 use super::survey::LatestVersions;
+use crate::atlas::gazetteer::street_keys::{StreetKeys, number_key};
+use crate::atlas::gazetteer::unpadded;
 use crate::feature::{Feature, Geometry, Kind, POINTS_MAX};
 use crate::geometry::{bounding_box, metres};
 use crate::input::SourceError;
@@ -35,12 +37,11 @@ struct StreetRelation {
     members: Vec<(MemberKind, i64)>,
 }
 
-/// Returns the features of a file, with those of the `houses` that it lacks.
+/// Returns the features of a file, as [`merge`] takes them.
 pub(super) fn read(
     path: &Path,
     format: Format,
     network: &Network,
-    houses: Vec<Feature>,
     bar: &ProgressBar,
 ) -> Result<Vec<Feature>, SourceError> {
     let found = |features: Vec<Feature>| Some(features).filter(|features| !features.is_empty());
@@ -134,8 +135,12 @@ pub(super) fn read(
     entrances::locate(&mut all, &doors, network);
     all.retain(|it| it.kind != Kind::Terminal || !it.name.is_empty());
     all.retain(|it| it.kind != Kind::Address || !it.street.is_empty());
-    all.extend(houses);
-    Ok(join_segments(without_namesakes(all)))
+    Ok(all)
+}
+
+/// Makes one feature of those that are the same thing. Of two equal houses, the first stays.
+pub(super) fn merge(features: Vec<Feature>) -> Vec<Feature> {
+    join_segments(without_namesakes(features))
 }
 
 /// Makes each [`Kind::OtherPlace`] a business, unless a street or place nearby has its name. A stop
@@ -209,14 +214,20 @@ fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
     let mut all: Vec<Feature> = Vec::new();
     let mut groups: BTreeMap<(Kind, String), Vec<Feature>> = BTreeMap::new();
     let mut addresses: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
-    for feature in features {
+    let keys = StreetKeys::default();
+    for mut feature in features {
+        if feature.kind == Kind::Address {
+            // Registers pad their numbers, and some programs write each as a float.
+            let number = feature.name.strip_suffix(".0").unwrap_or(&feature.name);
+            feature.name = unpadded(number).to_owned();
+        }
         let Feature { kind, name, street, line, .. } = &feature;
         if *kind == Kind::Coast || (kind.form() == Geometry::Street && !name.is_empty()) {
             groups.entry((*kind, name.clone())).or_default().push(feature);
             continue;
         }
         if *kind == Kind::Address {
-            let same = addresses.entry((street.to_lowercase(), name.to_lowercase())).or_default();
+            let same = addresses.entry((keys.of_name(street), number_key(name))).or_default();
             if let Some(&first) =
                 same.iter().find(|it| metres(all[**it].line[0], line[0]) < SAME_HOUSE_RADIUS_M)
             {

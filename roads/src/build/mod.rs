@@ -121,15 +121,16 @@ pub(crate) fn network(
             let vehicle = if plan.taxi_lanes { Vehicle::Taxi } else { Vehicle::Car };
             let survey = SourceStreets::read(path, *format, vehicle, bar, &mut read)?;
             bar.set_message("cutting streets");
-            let (network, report) = from_survey(&survey, plan.left_hand, read)?;
+            let (network, mut report) = from_survey(&survey, plan.left_hand, read)?;
             drop(survey);
             bar.set_message("reading water, parks and places");
-            let read =
-                address_table.map(|(path, format)| addresses::read(path, format, &network, bar));
-            let (houses, addresses) = read.transpose()?.unzip();
-            let features =
-                features::read(path, *format, &network, houses.unwrap_or_default(), bar)?;
-            (Network { features, ..network }, Report { addresses, ..report })
+            let mut all = features::read(path, *format, &network, bar)?;
+            if let Some((path, format)) = address_table {
+                let (houses, addresses) = addresses::read(path, format, &network, &all, bar)?;
+                all.extend(houses);
+                report.addresses = Some(addresses);
+            }
+            (Network { features: features::merge(all), ..network }, report)
         }
         ([Format::Nodes, Format::Edges], [nodes, edges])
         | ([Format::Edges, Format::Nodes], [edges, nodes])

@@ -2,6 +2,7 @@
 
 use super::{Failure, print_result, progress_bar};
 use crate::build::{BuildInput, build};
+use crate::report::Addresses;
 use proto::units::Clock;
 use std::path::PathBuf;
 
@@ -38,9 +39,14 @@ pub(super) fn run(args: Args, clock: &dyn Clock) -> Result<(), Failure> {
     bar.finish_and_clear();
     report.took_ms = clock.mono().since(began);
     report.peak_kb = peak_kb();
-    let errors = report.addresses.iter().flat_map(|it| &it.errors);
-    let skipped: String = errors.map(|error| format!("\nskipped {error}")).collect();
-    print_result(json, &report, || format!("{}{skipped}", report.table()))
+    let mut lines = vec![report.table().to_string()];
+    if let Some(Addresses { errors, unknown_streets, .. }) = &report.addresses {
+        lines.extend(errors.iter().map(|error| format!("skipped {error}")));
+        for (street, rows) in unknown_streets {
+            lines.push(format!("the map lacks the street {street:?}; rows: {rows}"));
+        }
+    }
+    print_result(json, &report, || lines.join("\n"))
 }
 
 /// Returns the peak memory of this process in kB; `None` if the system does not report it.

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Returns the XML of tags such as `highway=service, tunnel=yes`.
-fn tags(text: &str) -> String {
+pub(super) fn tags(text: &str) -> String {
     let pairs = text.split(", ").filter_map(|pair| pair.split_once('='));
     pairs.map(|(key, value)| format!("<tag k=\"{key}\" v=\"{value}\"/>")).collect()
 }
@@ -143,13 +143,17 @@ fn search(indexes: &[&Gazetteer], text: &str) -> Vec<Found> {
     search_in_order(indexes, text, AddressOrder::NumberLast)
 }
 
-fn search_in_order(indexes: &[&Gazetteer], text: &str, order: AddressOrder) -> Vec<Found> {
+pub(super) fn search_in_order(
+    indexes: &[&Gazetteer],
+    text: &str,
+    order: AddressOrder,
+) -> Vec<Found> {
     let options = SearchOptions { near: at(50.0, 8.0), most: 8, serves: &|_| true, order };
     Gazetteer::search(indexes, text, options)
 }
 
 /// Returns a result with `~` if it is approximate, and then its unmatched words.
-fn shown(Found { name, detail, approximate, unmatched, .. }: &Found) -> String {
+pub(super) fn shown(Found { name, detail, approximate, unmatched, .. }: &Found) -> String {
     format!("{name}, {detail}{}{}", if *approximate { " ~" } else { "" }, unmatched.join(" "))
 }
 
@@ -429,7 +433,7 @@ fn an_address_from_a_table_is_found_and_a_bad_row_is_reported_with_its_line() {
     std::fs::write(&sources[1], format!("<osm version=\"0.6\">{}</osm>", postcodes())).unwrap();
     let plan = BuildInput { sources, ..BuildInput::default() };
     let (network, report) = network(&plan, &indicatif::ProgressBar::hidden()).unwrap();
-    let Addresses { on_map, outside, bad_rows, errors } = report.addresses.unwrap();
+    let Addresses { on_map, outside, bad_rows, errors, .. } = report.addresses.unwrap();
     assert_eq!([on_map, outside, bad_rows], [3, 1, 3]);
     for (line, error) in (3..).zip(errors) {
         assert!(error.contains(&format!("line {line}")), "{error}");

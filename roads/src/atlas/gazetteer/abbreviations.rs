@@ -1,5 +1,7 @@
 //! Reads the table of short forms in addresses, such as `N` for "North" and `Rd` for "Road".
 
+use std::collections::BTreeMap;
+
 const TABLE: &str = include_str!("abbreviations.txt");
 
 /// Returns the rows of a part of the table. Each has a word, and then its abbreviations.
@@ -22,6 +24,18 @@ pub(super) fn synonyms(word: &str) -> Vec<&'static str> {
 /// Returns the usual abbreviation of a word, if it has one.
 pub(crate) fn abbreviate(word: &str) -> Option<&'static str> {
     rows(TABLE).find_map(|row| row.strip_prefix(word)?.strip_prefix(' ')?.split(' ').next())
+}
+
+/// Returns one short form for each word. All rows that share an abbreviation have the same one,
+/// because `av` does not say whether it is "avenue" or "avenida".
+pub(super) fn short_forms() -> BTreeMap<&'static str, &'static str> {
+    let mut all = BTreeMap::new();
+    for row in rows(TABLE) {
+        let shared = row.split(' ').find_map(|form| all.get(form).copied());
+        let short = shared.or(row.split(' ').nth(1)).unwrap_or(row);
+        all.extend(row.split(' ').map(|form| (form, short)));
+    }
+    all
 }
 
 /// Returns the points of the compass in all their forms.

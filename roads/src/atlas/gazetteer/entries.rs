@@ -4,7 +4,8 @@
 use super::localities::{Area, Localities};
 use super::postcodes::{Postcode, Postcodes};
 use super::spellings::spellings;
-use super::words::{is_number, words};
+use super::street_keys::StreetKeys;
+use super::words::{is_number, unpadded, words};
 use super::{
     AddressOrder, Category, EXACT_RADIUS_M, Found, FoundKind, SAME_STREET_RADIUS_M, SearchOptions,
 };
@@ -20,6 +21,17 @@ pub(super) struct House {
     pub(super) number: String,
     pub(super) words: Vec<String>,
     pub(super) at: Point,
+}
+
+impl House {
+    /// Returns how many words of its number begin `typed`.
+    pub(super) fn common_words(&self, typed: &[String]) -> usize {
+        self.words.iter().zip(typed).take_while(|(a, b)| unpadded(a) == unpadded(b)).count()
+    }
+
+    pub(super) fn has_number(&self, typed: &[String]) -> bool {
+        self.words.len() == typed.len() && self.common_words(typed) == typed.len()
+    }
 }
 
 /// A named place, or a part of a street.
@@ -109,11 +121,12 @@ impl Entry {
     }
 }
 
-/// The entries of streets, and their numbers by each of their names.
+/// The entries of streets, and their numbers by the key of each of their names.
 #[derive(Default)]
 struct Streets {
     entries: Vec<Entry>,
-    by_name: BTreeMap<Vec<String>, Vec<usize>>,
+    keys: StreetKeys,
+    by_key: BTreeMap<String, Vec<usize>>,
 }
 
 impl Streets {
@@ -125,7 +138,7 @@ impl Streets {
         });
         let index = same.unwrap_or(self.entries.len());
         for name in &part.names {
-            add_new(self.by_name.entry(name.clone()).or_default(), [index]);
+            add_new(self.by_key.entry(self.keys.of_words(name)).or_default(), [index]);
         }
         match same {
             Some(same) => add_new(&mut self.entries[same].names, part.names),
@@ -149,10 +162,11 @@ impl Streets {
         }
     }
 
-    /// Returns the entries with a name that pass near a place: the nearest first, and aliases last.
+    /// Returns the entries with a name that pass near a place: the nearest first, and aliases and
+    /// other spellings last.
     fn near(&self, name: &[String], at: Point) -> Vec<usize> {
         let apart_m = |it: &usize| metres(self.entries[*it].found.at, at);
-        let mut near = self.by_name.get(name).cloned().unwrap_or_default();
+        let mut near = self.by_key.get(&self.keys.of_words(name)).cloned().unwrap_or_default();
         near.retain(|it| apart_m(it) <= SAME_STREET_RADIUS_M + self.entries[*it].reach_m);
         near.sort_by_key(|it| (self.entries[*it].names[0] != name, whole(apart_m(it))));
         near
@@ -266,7 +280,7 @@ pub(super) fn results_for_postcode(
     SearchOptions { near, order, .. }: SearchOptions<'_>,
 ) -> Vec<Found> {
     let houses = houses_with(postcode, entries);
-    let fitting = houses.clone().filter(|(_, house)| house.words == number);
+    let fitting = houses.clone().filter(|(_, house)| house.has_number(number));
     let mut results: Vec<Found> = fitting
         .map(|(street, house)| {
             let name = order.line(&street.found.name, &house.number);

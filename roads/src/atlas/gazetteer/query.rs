@@ -274,9 +274,7 @@ impl<'a> Query<'a> {
         address: WordSet,
     ) -> Vec<HouseNumberMatch<'a>> {
         let typed = self.typed.words;
-        let common = |house: &House, from: usize| {
-            house.words.iter().zip(&typed[from..]).take_while(|(a, b)| a == b).count()
-        };
+        let common = |house: &House, from: usize| house.common_words(&typed[from..]);
         let postcodes = address & self.typed.words_where(is_postcode);
         let free = self.numbers & !name & !postcodes & !((postcodes << 1) & address);
         // In `flat 2, 10 mill road`, the number beside the name counts, unless there is a house

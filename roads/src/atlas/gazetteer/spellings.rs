@@ -12,7 +12,7 @@ const TEN_STEMS: [&str; 8] = ["twent", "thirt", "fort", "fift", "sixt", "sevent"
 /// Returns the words of a name, and then those of its other spellings.
 pub(super) fn spellings(name: Vec<String>) -> Vec<Vec<String>> {
     let mut all = vec![name];
-    for respell in [join_initials, translate_marg, swap_ordinals] {
+    for respell in [join_initials, translate_marg, add_suffix, swap_ordinals] {
         let others = all.iter().map(|name| respell(name)).filter(|name| !all.contains(name));
         all.extend(others.collect::<Vec<_>>());
     }
@@ -29,6 +29,17 @@ fn translate_marg(name: &[String]) -> Vec<String> {
     match name {
         [before @ .., last] if last == "marg" => [before, &["road".to_owned()]].concat(),
         _ => name.to_vec(),
+    }
+}
+
+/// Registers write "West 26 Street", and callers say "West 26th Street".
+fn add_suffix(name: &[String]) -> Vec<String> {
+    let [before @ .., digits, last] = name else { return name.to_vec() };
+    match digits.parse() {
+        Ok(number) if ["street", "avenue", "road", "place"].contains(&last.as_str()) => {
+            [before, &[digits.clone(), suffix(number).to_owned(), last.clone()]].concat()
+        }
+        Ok(_) | Err(_) => name.to_vec(),
     }
 }
 
@@ -61,7 +72,7 @@ fn digits_to_words(name: &[String]) -> Option<(Vec<String>, &[String])> {
 }
 
 /// Writes a leading ordinal such as `forty sixth` in digits. Also returns the words after it.
-fn words_to_digits(name: &[String]) -> Option<(Vec<String>, &[String])> {
+pub(super) fn words_to_digits(name: &[String]) -> Option<(Vec<String>, &[String])> {
     let small = |word: &str| Some(1 + SMALL_ORDINALS.split(' ').position(|it| it == word)?);
     let tens = |stem: &str| Some(20 + 10 * TEN_STEMS.iter().position(|it| *it == stem)?);
     let (first, rest) = name.split_first()?;
@@ -72,7 +83,7 @@ fn words_to_digits(name: &[String]) -> Option<(Vec<String>, &[String])> {
     Some((vec![number.to_string(), suffix(number).to_owned()], rest))
 }
 
-const fn suffix(number: usize) -> &'static str {
+pub(super) const fn suffix(number: usize) -> &'static str {
     match (number / 10, number % 10) {
         (1, _) | (_, 0 | 4..) => "th",
         (_, 1) => "st",

@@ -76,6 +76,14 @@ pub(super) fn is_number(word: &str) -> bool {
     word.starts_with(|first: char| first.is_ascii_digit())
 }
 
+/// Removes the zeros before a number, as in `0007`. Words keep them, because postcodes need them.
+pub(crate) fn unpadded(mut word: &str) -> &str {
+    while let Some(rest) = word.strip_prefix('0').filter(|rest| is_number(rest)) {
+        word = rest;
+    }
+    word
+}
+
 /// Returns true if `typed` begins `word` after one letter is removed, added or replaced, or two are
 /// swapped.
 fn begins_with_typo(word: &[u8], typed: &[u8]) -> bool {

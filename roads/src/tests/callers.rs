@@ -1,0 +1,69 @@
+//! Tests of searches in which the caller, the map and a list of addresses say one thing in
+//! different ways, or in which a word fits a wrong place by chance.
+
+use super::addresses::{search_in_order, shown, tags};
+use super::files::build;
+use super::{node, way};
+use crate::{AddressOrder, Found, Report, Roads};
+
+/// Builds streets that follow each other northwards from latitude 50, each 0.005 degrees long. A
+/// point is a latitude with tags, and `list` has the rows of a table of addresses.
+fn town(streets: &[&str], points: &[(f64, String)], list: &str) -> (Roads, Report) {
+    let mut map = node(0, 50.0, 8.0, "");
+    for (id, name) in (1..).zip(streets) {
+        map += &node(id, 50.0 + f64::from(id) * 0.005, 8.0, "");
+        map += &way(id, &[id - 1, id], &tags(&format!("name={name}")));
+    }
+    map.extend((100..).zip(points).map(|(id, (lat, text))| node(id, *lat, 8.0001, &tags(text))));
+    let map = format!("<osm>{map}</osm>");
+    let table = format!("LON,LAT,NUMBER,STREET,POSTCODE\n{list}");
+    build(&[map.as_bytes(), table.as_bytes()][..1 + usize::from(!list.is_empty())]).unwrap()
+}
+
+fn house(lat: f64, number: &str, street: &str, more: &str) -> (f64, String) {
+    (lat, format!("addr:housenumber={number}, addr:street={street}, {more}"))
+}
+
+fn first(roads: &Roads, text: &str) -> Found {
+    let found = search_in_order(&[roads.gazetteer()], text, AddressOrder::NumberFirst);
+    found.into_iter().next().expect(text)
+}
+
+#[track_caller]
+fn assert_first(roads: &Roads, cases: &[(&str, &str)]) {
+    for (text, expected) in cases {
+        assert_eq!(shown(&first(roads, text)), *expected, "{text}");
+    }
+}
+
+#[test]
+fn streets_and_numbers_have_one_form_whatever_their_source() {
+    let list = "8.0001,50.001,12,West 26 Street,
+8.0001,50.002,0007,W 26TH ST,
+8.0001,50.003,14.0,West Twenty-Sixth Street,
+8.0001,50.0041,090,W 26 St,
+8.0001,50.006,3,21 ST,
+8.0001,50.007,5,21 Road,
+8.0001,50.008,7,21 Road,
+";
+    let points = [house(50.004, "90", "West 26th Street", ""), house(50.011, "04", "9 Ave", "")];
+    let (roads, report) = town(&["West 26th Street", "21st Street", "9 Avenue"], &points, list);
+    assert_first(
+        &roads,
+        &[
+            ("12 West 26th Street", "12 West 26th Street, "),
+            ("12 West 26 Street", "12 West 26th Street, "),
+            ("7 W 26th St", "7 West 26th Street, "),
+            ("007 W 26th St", "7 West 26th Street, "),
+            ("14 West 26th Street", "14 West 26th Street, "),
+            ("3 21st Street", "3 21st Street, "),
+            ("4 Ninth Avenue", "4 9 Avenue, "),
+            ("5 21 Road", "5 21 Road, "),
+        ],
+    );
+    let nineties = roads.network().features.iter().filter(|it| it.name.ends_with("90"));
+    assert_eq!(nineties.count(), 1, "the map and the list have the same house");
+    let table = report.table().to_string();
+    let row = table.lines().find(|row| row.contains("street that the map lacks")).expect(&table);
+    assert!(row.contains(" 2 "), "{row}");
+}
