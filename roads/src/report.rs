@@ -52,13 +52,15 @@ pub struct Restrictions {
 pub struct Addresses {
     /// Houses on the map, including those that it already had.
     pub on_map: u64,
+    /// Those of them that lack a number or a street, and count for their postcode.
+    pub postcode_only: u64,
     /// Those of them whose street the map does not draw. Each stands for its street.
     pub without_street: u64,
     /// The most frequent of those streets, each with its number of rows.
     pub unknown_streets: Vec<(String, u64)>,
     /// Houses that are far from all its streets.
     pub outside: u64,
-    /// Rows that cannot be read, or lack a number or a street.
+    /// Rows that cannot be read, or have neither a whole address nor a postcode.
     pub bad_rows: u64,
     /// What is wrong with the first of those, each with its line.
     pub errors: Vec<String>,
@@ -149,8 +151,12 @@ impl Report {
         row("states (edges, and edges amid a restriction)", self.states);
         row("turns", self.turns);
         row("arcs of the hierarchy", self.shortcuts);
-        if let Some(Addresses { on_map, without_street, outside, bad_rows, .. }) = self.addresses {
+        if let Some(Addresses {
+            on_map, postcode_only, without_street, outside, bad_rows, ..
+        }) = self.addresses
+        {
             row("addresses of the table", on_map);
+            row("  only a postcode: no number or street", postcode_only);
             row("  in a street that the map lacks", without_street);
             row("  skipped: outside the map", outside);
             row("  skipped: bad rows", bad_rows);

@@ -134,7 +134,7 @@ impl Roads {
             ("street names", has(|it| it.kind.form() == Geometry::Street && !it.name.is_empty())),
             ("water", has(|it| matches!(it.kind, Kind::Water | Kind::Coast))),
             ("parks", has(|it| it.kind == Kind::Park)),
-            ("house numbers", has(|it| it.kind == Kind::Address)),
+            ("house numbers", has(|it| it.kind == Kind::Address && !it.name.is_empty())),
             (
                 "named places",
                 has(|it| it.kind.form() == Geometry::Point && it.kind != Kind::Address),

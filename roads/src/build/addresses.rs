@@ -78,6 +78,8 @@ pub(super) fn read(
     if houses.is_empty() {
         return Err(SourceError::OffMap { path: path.into() });
     }
+    let is_incomplete = |it: &&Feature| it.name.is_empty() || it.street.is_empty();
+    report.postcode_only = houses.iter().filter(is_incomplete).count() as u64;
     report.unknown_streets = unknown_streets(&houses, features);
     report.without_street = report.unknown_streets.iter().map(|(_, count)| count).sum();
     report.unknown_streets.truncate(REPORTED_MAX);
@@ -92,7 +94,7 @@ fn unknown_streets(houses: &[Feature], map: &[Feature]) -> Vec<(String, u64)> {
     let names = ways.flat_map(|way| way.aliases.split(';').chain([way.name.as_str()]));
     let known: BTreeSet<String> = names.map(|name| keys.of_name(name)).collect();
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    for house in houses {
+    for house in houses.iter().filter(|it| !it.street.is_empty()) {
         *counts.entry(&house.street).or_default() += 1;
     }
     counts.retain(|street, _| !known.contains(&keys.of_name(street)));
@@ -102,8 +104,8 @@ fn unknown_streets(houses: &[Feature], map: &[Feature]) -> Vec<(String, u64)> {
 }
 
 fn house(at: Point, [number, street, city, postcode]: [&str; 4]) -> Result<Feature, &'static str> {
-    if number.is_empty() || street.is_empty() {
-        return Err("it lacks its number or its street");
+    if (number.is_empty() || street.is_empty()) && postcode.is_empty() {
+        return Err("it lacks its number or its street, and has no postcode");
     }
     Ok(Feature {
         name: text(number),

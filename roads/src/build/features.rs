@@ -134,7 +134,9 @@ pub(super) fn read(
     }
     entrances::locate(&mut all, &doors, network);
     all.retain(|it| it.kind != Kind::Terminal || !it.name.is_empty());
-    all.retain(|it| it.kind != Kind::Address || !it.street.is_empty());
+    all.retain(|it| {
+        it.kind != Kind::Address || !it.street.is_empty() || !it.postal_parts().0.is_empty()
+    });
     Ok(all)
 }
 
@@ -219,7 +221,8 @@ fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
         if feature.kind == Kind::Address {
             // Registers pad their numbers, and some programs write each as a float.
             let number = feature.name.strip_suffix(".0").unwrap_or(&feature.name);
-            feature.name = unpadded(number).to_owned();
+            // A number without its street names no house, but its postcode still counts.
+            feature.name = if feature.street.is_empty() { "" } else { unpadded(number) }.to_owned();
         }
         let Feature { kind, name, street, line, .. } = &feature;
         if *kind == Kind::Coast || (kind.form() == Geometry::Street && !name.is_empty()) {
@@ -227,7 +230,8 @@ fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
             continue;
         }
         if *kind == Kind::Address {
-            let same = addresses.entry((keys.of_name(street), number_key(name))).or_default();
+            let label = if name.is_empty() { feature.postal_parts().0 } else { name };
+            let same = addresses.entry((keys.of_name(street), number_key(label))).or_default();
             if let Some(&first) =
                 same.iter().find(|it| metres(all[**it].line[0], line[0]) < SAME_HOUSE_RADIUS_M)
             {

@@ -132,7 +132,7 @@ pub(crate) fn merge_aliases<'a>(name: &str, lists: impl IntoIterator<Item = &'a 
     all.join(";")
 }
 
-/// Gives the features of one element their street, if they have a house number and no street yet.
+/// Gives the features of one element their street, if they have an address without one.
 pub(crate) fn set_street(features: &mut [Feature], street: &str) {
     let [others @ .., house] = features else { return };
     if house.kind == Kind::Address && house.street.is_empty() {
@@ -160,7 +160,8 @@ pub(crate) fn features(tags: &Tags<'_>) -> Vec<Feature> {
         }
     };
     let street = tags.get_first_of(&["addr:street", "addr:place"]);
-    let house = tags.get("addr:housenumber").map(|number| point(Kind::Address, number));
+    let number = tags.get("addr:housenumber").or(tags.get("addr:postcode").and(Some("")));
+    let house = number.map(|number| point(Kind::Address, number));
     let shape = shape(tags);
     let is_street = shape.as_ref().is_some_and(|shape| shape.kind.is_way());
     let place = classify(PLACE_RULES, tags).or_else(|| other_place(tags).filter(|_| !is_street));

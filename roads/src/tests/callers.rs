@@ -3,6 +3,7 @@
 
 use super::addresses::{search_in_order, shown, tags};
 use super::files::build;
+use super::map::at;
 use super::{node, way};
 use crate::{AddressOrder, Found, Report, Roads};
 
@@ -66,4 +67,28 @@ fn streets_and_numbers_have_one_form_whatever_their_source() {
     let table = report.table().to_string();
     let row = table.lines().find(|row| row.contains("street that the map lacks")).expect(&table);
     assert!(row.contains(" 2 "), "{row}");
+}
+
+#[test]
+fn any_point_with_a_postcode_counts() {
+    let points = [
+        house(50.001, "4", "Alder Close", "addr:postcode=ZX4 2QT"),
+        (50.002, "building=house, addr:street=Alder Close, addr:postcode=ZX4 7LD".to_owned()),
+        (50.0021, "addr:street=Alder Close, addr:postcode=ZX4 7LE".to_owned()),
+        (50.003, "addr:housenumber=9, addr:postcode=ZX4 8AB".to_owned()),
+    ];
+    let (roads, _) = town(&["Alder Close"], &points, "8.0001,50.004,,,ZX4 9CD\n");
+    for (text, name, lat) in [
+        ("ZX4 7LD", "Alder Close, ZX4 7LD", 50.002),
+        ("5 ZX4 7LE", "5 Alder Close, ZX4 7LE", 50.0021),
+        ("ZX4 8AB", "ZX4 8AB", 50.003),
+        ("ZX4 9CD", "ZX4 9CD", 50.004),
+    ] {
+        let found = first(&roads, text);
+        assert_eq!(
+            (found.name.as_str(), found.at, found.approximate),
+            (name, at(lat, 8.0001), true)
+        );
+    }
+    assert_eq!(roads.gazetteer().places().count(), 1, "they are no places of their own");
 }

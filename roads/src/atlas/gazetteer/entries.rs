@@ -172,6 +172,16 @@ impl Streets {
         near
     }
 
+    /// Adds an address without a house number to its postcode, and to its street if that is known.
+    fn add_postcode(&mut self, address: &Feature, postcodes: &mut Postcodes) {
+        let at = address.line[0];
+        let street = self.near(&words(&address.street), at).first().copied();
+        postcodes.add(address.postal_parts().0, at, street.map(number), None);
+        if let Some(street) = street {
+            self.entries[street].add_postal(address);
+        }
+    }
+
     /// Adds a house. If its street is not drawn in its area, the house stands for the street.
     fn add_house(&mut self, house: &Feature, at: Point, area: Area, postcodes: &mut Postcodes) {
         let mut part = Entry::street(&house.street, "", at, area);
@@ -189,7 +199,8 @@ impl Streets {
             postcodes.add(
                 house.postal_parts().0,
                 at,
-                Some((number(id), number(street.houses.len()))),
+                Some(number(id)),
+                Some(number(street.houses.len())),
             );
             street.houses.push(new);
         }
@@ -233,12 +244,15 @@ pub(super) fn of_map(features: &[Feature], localities: &Localities) -> (Vec<Entr
     streets.add_junctions(points);
     let (mut places, mut postcodes) = (Vec::new(), Postcodes::default());
     for feature in features {
+        if feature.kind == Kind::Address && feature.name.is_empty() {
+            streets.add_postcode(feature, &mut postcodes);
+        }
         let Some(found) = Found::of(feature, AddressOrder::default()) else { continue };
         let area = localities.area_at(found.at, &feature.town);
         if feature.kind == Kind::Address {
             streets.add_house(feature, found.at, area, &mut postcodes);
         } else {
-            postcodes.add(feature.postal_parts().0, found.at, None);
+            postcodes.add(feature.postal_parts().0, found.at, None, None);
             let is_station = found.category == Some(Category::RailwayStation);
             let more = if is_station { ";train station;railway station" } else { "" };
             let aliases = format!("{}{more}", feature.aliases);
@@ -262,7 +276,7 @@ pub(super) fn of_map(features: &[Feature], localities: &Localities) -> (Vec<Entr
 pub(super) fn houses_with<'a>(
     postcode: &'a Postcode,
     entries: &'a [Entry],
-) -> impl Iterator<Item = (&'a Entry, &'a House)> + Clone {
+) -> impl Iterator<Item = (&'a Entry, &'a House)> {
     postcode.members.iter().filter_map(|(_, house)| {
         let (street, house) = (*house)?;
         let street = &entries[street as usize];
@@ -280,7 +294,7 @@ pub(super) fn results_for_postcode(
     SearchOptions { near, order, .. }: SearchOptions<'_>,
 ) -> Vec<Found> {
     let houses = houses_with(postcode, entries);
-    let fitting = houses.clone().filter(|(_, house)| house.has_number(number));
+    let fitting = houses.filter(|(_, house)| house.has_number(number));
     let mut results: Vec<Found> = fitting
         .map(|(street, house)| {
             let name = order.line(&street.found.name, &house.number);
@@ -291,7 +305,8 @@ pub(super) fn results_for_postcode(
         return results;
     }
     results.sort_by_key(|house| whole(metres(near, house.at)));
-    let streets = BTreeSet::from_iter(houses.map(|(street, _)| street.found.name.as_str()));
+    let streets = postcode.streets.iter().map(|it| entries[*it as usize].found.name.as_str());
+    let streets = BTreeSet::from_iter(streets);
     let street = streets.first().filter(|_| streets.len() == 1).copied().unwrap_or_default();
     let line = order.line(street, &number.join(" ").to_ascii_uppercase());
     let name =

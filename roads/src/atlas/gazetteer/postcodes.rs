@@ -6,7 +6,7 @@
 use super::words::{is_number, words};
 use crate::geometry::{bounding_box, interpolate, metres, whole};
 use proto::Point;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// Maximum number of words of a postcode. Canada's `K1A 0B1` has six.
@@ -27,8 +27,10 @@ pub(super) struct Postcode {
     pub(super) name: String,
     /// The most words into which the map splits it.
     word_count: usize,
-    /// Its houses, and its named places without a house.
+    /// Its houses, and its other points.
     pub(super) members: Vec<(Point, Option<HouseId>)>,
+    /// The entries of the streets of its members.
+    pub(super) streets: BTreeSet<u32>,
 }
 
 /// The postcodes of a map, by their joined words.
@@ -37,7 +39,7 @@ pub(super) struct Postcodes(pub(super) BTreeMap<String, Postcode>);
 
 impl Postcodes {
     /// Adds a place. `names` are its postcodes, separated by semicolons.
-    pub(super) fn add(&mut self, names: &str, at: Point, house: Option<HouseId>) {
+    pub(super) fn add(&mut self, names: &str, at: Point, street: Option<u32>, house: Option<u32>) {
         for name in names.split(';').map(str::trim) {
             let words = words(name);
             let key = words.concat();
@@ -45,7 +47,8 @@ impl Postcodes {
                 let new = || Postcode { name: name.to_owned(), ..Postcode::default() };
                 let postcode = self.0.entry(key).or_insert_with(new);
                 postcode.word_count = postcode.word_count.max(words.len());
-                postcode.members.push((at, house));
+                postcode.members.push((at, street.zip(house)));
+                postcode.streets.extend(street);
             }
         }
     }
