@@ -22,12 +22,12 @@ use crate::feature::{Feature, Geometry, Kind};
 use crate::geometry::{metres, number, whole};
 use entries::Entry;
 use localities::Localities;
-use postcodes::{Postcodes, is_house_number};
+use postcodes::{Postcode, Postcodes, is_house_number};
 use proto::Point;
 use query::{Match, Query};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use words::{QueryText, WORDS_MAX, as_typed, is_number, is_typo, words};
+use words::{QueryText, WORDS_MAX, announces_number, as_typed, is_number, is_typo, words};
 
 /// Streets with the same name within this distance are one street, in metres.
 const SAME_STREET_RADIUS_M: f64 = 1_000.0;
@@ -308,11 +308,11 @@ impl Gazetteer {
         typed: Vec<String>,
         options: SearchOptions<'_>,
     ) -> Vec<Found> {
-        let by_name = |typed, options| {
+        let by_name = |typed| {
             best_results(&Self::matches(indexes, &Self::readings(indexes, typed), options), options)
         };
         let found = indexes.iter().find_map(|index| Some((*index, index.postcodes.find(&typed)?)));
-        let Some((index, (run, postcode))) = found else { return by_name(typed, options) };
+        let Some((index, (run, postcode))) = found else { return by_name(typed) };
         let (before, mut after) = (&typed[..run.start], &typed[run.end..]);
         // The map may have only the first part of what was typed, as `NP20` of `NP20 4AB`.
         let mut unmatched = Vec::new();
@@ -338,7 +338,9 @@ impl Gazetteer {
                 .chain(&area.town)
                 .any(|it| index.localities.all[*it].named.contains(word))
         };
-        let number: Vec<String> = rest.iter().filter(|word| !is_own_town(word)).cloned().collect();
+        let telling = (0..rest.len()).filter(|at| !announces_number(&rest, *at));
+        let number: Vec<String> =
+            telling.map(|at| rest[at].clone()).filter(|word| !is_own_town(word)).collect();
         // Some maps have more in a house's number, as in `23, Bayside Mall`.
         let is_mapped = || {
             entries::houses_with(postcode, &index.entries)
@@ -359,14 +361,41 @@ impl Gazetteer {
         }
         // A single number may also be that of a house, so each street decides what it is.
         if run.len() == 1 {
-            return by_name(typed, options);
+            return by_name(typed);
         }
-        let mut results = by_name(rest, SearchOptions { near: postcode.centre(), ..options });
+        let options = SearchOptions { near: postcode.centre(), ..options };
+        let readings = Self::readings(indexes, rest);
+        let matches = Self::matches(indexes, &readings, options);
+        let mut results = best_results(&matches, options);
         for found in results.iter_mut().filter(|found| !postcode.may_contain(found.at)) {
             found.unmatched.push(postcode.name.clone());
             found.approximate = true;
         }
+        // A number and a postcode name one house. A mere beginning or a typo of a name elsewhere,
+        // as in `at 18 NP19 0AS`, must not overrule them.
+        let is_weak = !matches.first().is_some_and(Match::is_exact)
+            && !results.first().is_some_and(|found| postcode.has_member(found.at));
+        if is_weak && let Some(house) = index.house_among(&number, postcode, options) {
+            results.insert(0, house);
+            results.truncate(options.most);
+        }
         results
+    }
+
+    /// Returns the house of a postcode that has the only number among some words. The other words
+    /// are unmatched.
+    fn house_among(
+        &self,
+        typed: &[String],
+        postcode: &Postcode,
+        options: SearchOptions<'_>,
+    ) -> Option<Found> {
+        let (number, unmatched): (Vec<_>, Vec<_>) =
+            typed.iter().cloned().partition(|it| is_number(it));
+        let first =
+            entries::results_for_postcode(postcode, &self.entries, &number, options).remove(0);
+        let is_house = first.kind == FoundKind::Address && (options.serves)(first.at);
+        is_house.then_some(Found { approximate: true, unmatched, ..first })
     }
 
     /// Adds the corners that a text may name. One that is typed in whole words precedes all but the

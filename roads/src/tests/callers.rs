@@ -92,3 +92,28 @@ fn any_point_with_a_postcode_counts() {
     }
     assert_eq!(roads.gazetteer().places().count(), 1, "they are no places of their own");
 }
+
+#[test]
+fn a_number_with_its_postcode_is_not_overruled_by_the_beginning_of_a_street() {
+    let points = [
+        house(50.001, "6", "Alder Close", "addr:postcode=ZX4 2QT"),
+        house(50.006, "6", "North Street", "addr:postcode=ZX4 7LD"),
+        house(50.0061, "6", "Atlas Way", ""),
+        (50.012, "amenity=cafe, name=Gate No 4".to_owned()),
+    ];
+    let (roads, _) = town(&["Alder Close", "North Street", "Atlas Way"], &points, "");
+    assert_first(
+        &roads,
+        &[
+            ("no 6 ZX4 2QT", "6 Alder Close, "),
+            ("No. 6, ZX4 2QT", "6 Alder Close, "),
+            ("ZX4 2QT number 6", "6 Alder Close, "),
+            ("Alder Close n.º 6", "6 Alder Close, "),
+            ("at 6 ZX4 2QT", "6 Alder Close,  ~at"),
+            ("6 ald ZX4 2QT", "6 Alder Close, "),
+            ("6 Atlas Way ZX4 2QT", "6 Atlas Way, "),
+            ("6 no", "6 North Street, "),
+            ("gate no 4", "Gate No 4, "),
+        ],
+    );
+}

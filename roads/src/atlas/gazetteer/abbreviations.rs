@@ -43,6 +43,11 @@ pub(crate) fn compass_words() -> Vec<&'static str> {
     section("[compass]").collect()
 }
 
+/// Returns true if a word only says that a number follows.
+pub(super) fn is_number_word(word: &str) -> bool {
+    section("[number]").any(|known| known == word)
+}
+
 /// Splits a text into the address of a building, and the part of it that only the driver needs. For
 /// example, `4 Mill Road, Apt 2` becomes `4 Mill Road` and `Apt 2`.
 pub(super) fn split_unit(text: &str) -> (String, Option<String>) {

@@ -90,6 +90,10 @@ impl Postcode {
         *points().min_by_key(|at| whole(metres(**at, middle))).unwrap_or(&middle)
     }
 
+    pub(super) fn has_member(&self, place: Point) -> bool {
+        self.members.iter().any(|(at, _)| *at == place)
+    }
+
     /// Returns true if a place may have this postcode.
     pub(super) fn may_contain(&self, place: Point) -> bool {
         self.members.iter().any(|(at, _)| metres(*at, place) <= NEIGHBOUR_RADIUS_M)

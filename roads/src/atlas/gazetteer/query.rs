@@ -4,7 +4,9 @@
 use super::abbreviations::compass_words;
 use super::entries::{Entry, House};
 use super::localities::{Area, Localities};
-use super::words::{LONG_WORD_LEN_MIN, QueryText, WordMatches, WordSet, is_number, word_positions};
+use super::words::{
+    LONG_WORD_LEN_MIN, QueryText, WordMatches, WordSet, announces_number, is_number, word_positions,
+};
 use super::{AddressOrder, Found, FoundKind};
 use crate::geometry::{metres, whole};
 use proto::Point;
@@ -77,6 +79,11 @@ impl Match<'_> {
         self.number.fit.whole & other.number.fit.whole != 0
     }
 
+    /// Returns true if each typed word fits as a whole word.
+    pub(super) const fn is_exact(&self) -> bool {
+        self.rank.cost == 0 && self.rank.prefix_matches == 0
+    }
+
     /// Returns true if the text names this street, and no house in it.
     pub(super) fn is_whole_street(&self) -> bool {
         self.entry.street_id.is_some() && self.number.fit.all() == 0 && self.unmatched == 0
@@ -124,6 +131,8 @@ pub(super) struct Query<'a> {
     numbers: WordSet,
     distinctive: WordSet,
     long: WordSet,
+    /// Words such as the first of `no 18`. They need not fit, and begin no name.
+    fillers: WordSet,
     /// The words of one letter.
     letters: WordSet,
     /// All forms of the points of the compass, and the typed words that are among them.
@@ -143,6 +152,8 @@ impl<'a> Query<'a> {
         let long = typed.words_where(|word| word.len() >= LONG_WORD_LEN_MIN) & !numbers;
         let letters = typed.words_where(|word| word.len() == 1) & !numbers;
         let telling = typed.words_where(|word| word.len() >= DISTINCTIVE_LEN_MIN) & !numbers;
+        let fillers = word_positions(typed.all()).filter(|at| announces_number(typed.words, *at));
+        let fillers = fillers.map(|at| 1 << at).sum();
         let compass = compass_words();
         let typed_compass = typed.words_where(|word| compass.contains(&word));
         Self {
@@ -154,6 +165,7 @@ impl<'a> Query<'a> {
             numbers,
             distinctive: telling,
             long,
+            fillers,
             letters,
             compass: (compass, typed_compass),
         }
@@ -190,7 +202,7 @@ impl<'a> Query<'a> {
         let address = self.fit_address(entry, area);
         // `10 bis mill road` does not mean the bistro in that house.
         let is_by_number = kind != FoundKind::Street && address.whole & self.numbers != 0;
-        let loose = if is_by_number { self.long } else { WordSet::MAX };
+        let loose = if is_by_number { self.long } else { WordSet::MAX } & !self.fillers;
         let fits = entry.names.iter().map(|name| self.typed.fit_name(name));
         let fits: Vec<WordMatches> = fits
             .map(|it| WordMatches {
@@ -209,9 +221,11 @@ impl<'a> Query<'a> {
         for (nth, (name, own)) in entry.names.iter().zip(fits).enumerate() {
             let is_incomplete = (own.all().count_ones() as usize) < name.len();
             let rest = self.typed.all() & !own.all();
-            let distinct = own.all() & !address.all();
+            let distinct = own.all() & !address.all() & !self.fillers;
             // `mill road ashford` does not mean the Ashford Bakery in that street.
-            if own.all() == 0 || (is_incomplete && rest != 0 && distinct & !self.numbers == 0) {
+            if own.all() & !self.fillers == 0
+                || (is_incomplete && rest != 0 && distinct & !self.numbers == 0)
+            {
                 continue;
             }
             // An alias such as "Mill Road" must not hide that the street is "North Mill Road".
@@ -223,7 +237,7 @@ impl<'a> Query<'a> {
             };
             for number in self.match_house_numbers(entry, own.all() | opposite, address.whole) {
                 let fit = own.or(number.fit).or(mixed);
-                let left = self.typed.all() & !fit.all() | opposite;
+                let left = self.typed.all() & !fit.all() & !self.fillers | opposite;
                 let is_weak = left != 0 && (is_incomplete || own.whole == 0);
                 // `r7` does not mean a house in each street that begins with R.
                 let is_initial =

@@ -2,7 +2,7 @@
 //! finds "São João". Han characters are not folded, because many have the same Latin reading: both
 //! 駅 (station) and 医 (medicine) would be `yi`. Each is a word of its own.
 
-use super::abbreviations::synonyms;
+use super::abbreviations::{is_number_word, synonyms};
 
 /// Maximum number of words of a text or a name that are compared, so that a [`WordSet`] has a bit
 /// for each.
@@ -65,7 +65,9 @@ pub(super) fn as_typed(text: &str, folded: &[String]) -> Vec<String> {
 }
 
 fn transliterated_words(text: &str) -> Vec<String> {
-    let folded = deunicode::deunicode(text).to_ascii_lowercase().replace(APOSTROPHES, "");
+    // Portuguese writes "number" as `n.º`, which is one word.
+    let text = text.replace(".º", "º");
+    let folded = deunicode::deunicode(&text).to_ascii_lowercase().replace(APOSTROPHES, "");
     let class = |byte: &u8| (byte.is_ascii_digit(), byte.is_ascii_alphabetic());
     let runs = folded.as_bytes().chunk_by(|a, b| class(a) == class(b));
     let words = runs.filter(|run| run[0].is_ascii_alphanumeric());
@@ -74,6 +76,11 @@ fn transliterated_words(text: &str) -> Vec<String> {
 
 pub(super) fn is_number(word: &str) -> bool {
     word.starts_with(|first: char| first.is_ascii_digit())
+}
+
+/// Returns true if the word at a position only announces a number, as the first of `no 18` does.
+pub(super) fn announces_number(words: &[String], at: usize) -> bool {
+    words.get(at + 1).is_some_and(|next| is_number(next)) && is_number_word(&words[at])
 }
 
 /// Removes the zeros before a number, as in `0007`. Words keep them, because postcodes need them.
