@@ -117,3 +117,24 @@ fn a_number_with_its_postcode_is_not_overruled_by_the_beginning_of_a_street() {
         ],
     );
 }
+
+#[test]
+fn a_number_is_an_ordinal_of_a_name_only_beside_its_other_words() {
+    let points = [
+        house(50.001, "10", "Westford Road", ""),
+        house(50.006, "10", "Westford Street", ""),
+        (50.012, "place=suburb, name=Westford".to_owned()),
+    ];
+    let (roads, _) = town(&["Westford Road", "Westford Street", "Third Street"], &points, "");
+    assert_first(
+        &roads,
+        &[
+            ("3/10 Westford Road", "10 Westford Road, Westford ~3"),
+            ("3/10 Westford Street", "10 Westford Street, Westford ~3"),
+            ("Westford Street 10/3", "10 Westford Street, Westford ~3"),
+            ("10 3rd Street Westford", "10 Third Street, Westford ~"),
+            ("10 3 St", "10 Third Street, Westford ~"),
+            ("3", "Third Street, Westford"),
+        ],
+    );
+}

@@ -3,6 +3,7 @@
 //! 駅 (station) and 医 (medicine) would be `yi`. Each is a word of its own.
 
 use super::abbreviations::{is_number_word, synonyms};
+use super::spellings::suffix;
 
 /// Maximum number of words of a text or a name that are compared, so that a [`WordSet`] has a bit
 /// for each.
@@ -76,6 +77,11 @@ fn transliterated_words(text: &str) -> Vec<String> {
 
 pub(super) fn is_number(word: &str) -> bool {
     word.starts_with(|first: char| first.is_ascii_digit())
+}
+
+/// Returns true if words begin with an English ordinal in digits, such as `3 rd`.
+fn is_ordinal(words: &[String]) -> bool {
+    matches!(words, [digits, ending, ..] if digits.parse().is_ok_and(|number| suffix(number) == ending))
 }
 
 /// Returns true if the word at a position only announces a number, as the first of `no 18` does.
@@ -190,18 +196,20 @@ impl<'a> QueryText<'a> {
     pub(super) fn fit_name(&self, name: &[String]) -> WordMatches {
         let mut free: WordSet = (1 << name.len().min(WORDS_MAX)) - 1;
         let mut left = self.all();
+        let mut places = [None; WORDS_MAX];
         let mut assign = |test: &dyn Fn(&str, usize) -> bool| {
             let before = left;
             for at in word_positions(before) {
                 if let Some(own) = word_positions(free).find(|own| test(&name[*own], at)) {
                     free &= !(1 << own);
                     left &= !(1 << at);
+                    places[at] = Some(own);
                 }
             }
             before ^ left
         };
         let typed = |at: usize| self.words[at].as_str();
-        WordMatches {
+        let mut fit = WordMatches {
             whole: assign(&|word, at| word == typed(at))
                 | assign(&|word, at| self.is_synonym(word, at)),
             prefix: assign(&|word, at| word.starts_with(typed(at)) && !is_number(typed(at))),
@@ -210,7 +218,19 @@ impl<'a> QueryText<'a> {
             } else {
                 0
             },
+        };
+        // In `3/10 Mill Street`, 3 and "Street" are too far apart to mean "3rd Street".
+        if fit.all().count_ones() > 1 {
+            for (at, own) in places.into_iter().enumerate() {
+                let Some(own) = own.filter(|own| is_ordinal(&name[*own..])) else { continue };
+                let follows = places[..at].last().copied().flatten().is_some_and(|it| it < own);
+                let precedes = places.get(at + 1).copied().flatten().is_some_and(|it| it > own);
+                if !follows && !precedes {
+                    fit.whole &= !(1 << at);
+                }
+            }
         }
+        fit
     }
 
     /// Compares with further words about a place. This is stricter, so that Newton is not
