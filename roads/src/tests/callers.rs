@@ -138,3 +138,17 @@ fn a_number_is_an_ordinal_of_a_name_only_beside_its_other_words() {
         ],
     );
 }
+
+#[test]
+fn a_missing_number_is_guessed_in_the_street_that_has_its_neighbours() {
+    let points = [(50.001, "2"), (50.002, "4"), (50.046, "56"), (50.048, "60")]
+        .map(|(lat, number)| house(lat, number, "Chapel Road", ""));
+    let streets = [&["Chapel Road"][..], &["Moor Lane"; 8], &["Chapel Road"]].concat();
+    let (roads, _) = town(&streets, &points, "");
+    for (text, lat) in
+        [("58 Chapel Road", 50.046), ("6 Chapel Road", 50.002), ("900 Chapel Road", 50.002)]
+    {
+        let found = first(&roads, text);
+        assert_eq!((found.at, found.approximate), (at(lat, 8.0001), true), "{text}");
+    }
+}

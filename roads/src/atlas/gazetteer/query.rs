@@ -25,6 +25,8 @@ const DISTINCTIVE_LEN_MIN: usize = 3;
 const POSTCODE_DIGITS_MIN: usize = 4;
 /// A house across the street counts as this many numbers farther away.
 const OPPOSITE_SIDE_PENALTY: u32 = 4;
+/// A house within this many numbers shows that its street may well have a missing one.
+const NEIGHBOUR_GAP_MAX: u32 = 20;
 
 /// The order of results. The lowest comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +44,8 @@ pub(super) struct Rank {
     /// Whether its own town was not typed.
     is_elsewhere: bool,
     lacks_number: bool,
+    /// Whether the street also lacks the neighbours of that number.
+    lacks_neighbours: bool,
     /// As 14 B is for `14`.
     has_longer_number: bool,
     /// A city has thousands of shops, and some are always nearer than the station.
@@ -265,6 +269,7 @@ impl<'a> Query<'a> {
                         || (nth >= entry.spelling_count && kind != FoundKind::Street),
                     is_alias: nth > 0 && kind == FoundKind::Street,
                     lacks_number: number.gap.is_some(),
+                    lacks_neighbours: number.gap.is_some_and(|gap| gap > NEIGHBOUR_GAP_MAX),
                     has_longer_number: number.gap.is_none()
                         && number.house.is_some_and(|it| {
                             it.words.len() > number.fit.all().count_ones() as usize
