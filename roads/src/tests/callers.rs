@@ -152,3 +152,20 @@ fn a_missing_number_is_guessed_in_the_street_that_has_its_neighbours() {
         assert_eq!((found.at, found.approximate), (at(lat, 8.0001), true), "{text}");
     }
 }
+
+#[test]
+fn the_code_of_a_state_may_follow_the_town_or_precede_the_postcode() {
+    let points =
+        [house(50.001, "88", "South Quay Street", "addr:city=Ashford, addr:postcode=21231")];
+    let (roads, _) = town(&["South Quay Street"], &points, "");
+    assert_first(
+        &roads,
+        &[
+            ("88 S Quay St, Ashford, MD 21231", "88 South Quay Street, "),
+            ("88 S Quay St, Ashford, CT", "88 South Quay Street, "),
+            ("88 S Quay St MD 21231", "88 South Quay Street, "),
+            ("88 S Quay Ct 21231", "88 South Quay Street,  ~Ct"),
+            ("88 S Quay St, Ashford, by the inn", "88 South Quay Street,  ~by the inn"),
+        ],
+    );
+}

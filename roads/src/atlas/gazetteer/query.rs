@@ -185,6 +185,18 @@ impl<'a> Query<'a> {
         if others != 0 && own() > (typed & fitting).count_ones() as usize { others } else { 0 }
     }
 
+    /// Returns the word that is the code of a state, as in `Baltimore, MD 21231`. Maps hardly have
+    /// those, so it is any last word of two letters after the town or before the postcode.
+    fn state_code(&self, name: WordSet, address: WordSet) -> WordSet {
+        let Some(at) = word_positions(self.typed.all() & !self.numbers).last() else { return 0 };
+        let word = &self.typed.words[at];
+        let follows_town = (address & !name & !self.numbers) << 1;
+        // Without a town before it, `ct` is more likely "Court" than Connecticut.
+        let is_abbreviation = !self.typed.synonyms[at].is_empty();
+        let precedes_postcode = if is_abbreviation { 0 } else { (address & self.numbers) >> 1 };
+        if word.len() == 2 { (follows_town | precedes_postcode) & (1 << at) } else { 0 }
+    }
+
     /// Returns the fit of all words that say where an entry is.
     fn fit_address(&mut self, entry: &Entry, area: Area) -> WordMatches {
         let Self { typed, localities, compared, .. } = self;
@@ -239,9 +251,10 @@ impl<'a> Query<'a> {
                 }
                 FoundKind::Firm | FoundKind::Place | FoundKind::Business | FoundKind::Address => 0,
             };
+            let optional = self.fillers | self.state_code(own.all(), address.whole);
             for number in self.match_house_numbers(entry, own.all() | opposite, address.whole) {
                 let fit = own.or(number.fit).or(mixed);
-                let left = self.typed.all() & !fit.all() & !self.fillers | opposite;
+                let left = self.typed.all() & !fit.all() & !optional | opposite;
                 let is_weak = left != 0 && (is_incomplete || own.whole == 0);
                 // `r7` does not mean a house in each street that begins with R.
                 let is_initial =
