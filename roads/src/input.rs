@@ -46,7 +46,7 @@ pub enum SourceError {
         /// The cause, with its line and column.
         source: TableError,
     },
-    /// A table has a header but no rows.
+    /// A file is empty, or has only a header.
     #[error("{path} has no rows", path = path.display())]
     Empty { path: PathBuf },
     /// Most rows of a list of addresses cannot be used.
@@ -62,7 +62,7 @@ pub enum SourceError {
     OffMap { path: PathBuf },
     /// The given files cannot be used together.
     #[error(
-        "give one OpenStreetMap file (.osm.pbf, .osm, .osm.gz) with an optional table of addresses (LON,LAT,NUMBER,STREET), or two tables: nodes (node,lat,lon) and edges (from,to,length_km,travel_time_s); {given}"
+        "give one OpenStreetMap file (.osm.pbf, .osm, .osm.gz) with an optional table of addresses (LON,LAT,NUMBER,STREET, or a GeoJSON feature on each line), or two tables: nodes (node,lat,lon) and edges (from,to,length_km,travel_time_s); {given}"
     )]
     Combination {
         /// What was given instead.

@@ -108,12 +108,23 @@ fn house(at: Point, [number, street, city, postcode]: [&str; 4]) -> Result<Featu
         return Err("it lacks its number or its street, and has no postcode");
     }
     Ok(Feature {
-        name: text(number),
+        name: text(&unformatted(number)),
         street: text(street),
         town: text(city),
         postal: postal(postcode, ""),
         ..Feature::nameless(Kind::Address, vec![at])
     })
+}
+
+/// Undoes what programs do to a house number that they take for an amount: `14.0` and `1,200`.
+fn unformatted(number: &str) -> String {
+    let number = number.strip_suffix(".0").unwrap_or(number);
+    let groups = number.split_once([',', '.', ' ', '\u{a0}', '\u{202f}']);
+    match groups.map(|(first, last)| (first.parse::<u16>(), last.parse::<u16>(), last.len())) {
+        // `98,100` is a pair of neighbours.
+        Some((Ok(thousands @ 1..90), Ok(rest), 3)) => format!("{thousands}{rest:03}"),
+        Some(_) | None => number.to_owned(),
+    }
 }
 
 fn read_table(
@@ -159,7 +170,11 @@ fn read_lines(
 }
 
 fn parse_feature(json: &[u8]) -> Listed {
-    let feature: geojson::Feature = serde_json::from_slice(json).map_err(|_| NOT_A_FEATURE)?;
+    let feature: geojson::Feature =
+        serde_json::from_slice(json.trim_ascii_end()).map_err(|error| {
+            // Its position counts from the start of this line.
+            format!("{NOT_A_FEATURE} ({})", error.to_string().replace("line 1 ", ""))
+        })?;
     let Some(GeometryValue::Point { coordinates }) = feature.geometry.map(|it| it.value) else {
         return Err("its geometry is not a point".to_owned());
     };

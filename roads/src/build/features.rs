@@ -219,10 +219,9 @@ fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
     let keys = StreetKeys::default();
     for mut feature in features {
         if feature.kind == Kind::Address {
-            // Registers pad their numbers, and some programs write each as a float.
-            let number = feature.name.strip_suffix(".0").unwrap_or(&feature.name);
             // A number without its street names no house, but its postcode still counts.
-            feature.name = if feature.street.is_empty() { "" } else { unpadded(number) }.to_owned();
+            feature.name =
+                if feature.street.is_empty() { "" } else { unpadded(&feature.name) }.to_owned();
         }
         let Feature { kind, name, street, line, .. } = &feature;
         if *kind == Kind::Coast || (kind.form() == Geometry::Street && !name.is_empty()) {

@@ -47,6 +47,7 @@ impl Format {
         match open_text(path, &quiet)?.fill_buf().map_err(failed)?.trim_ascii_start() {
             [b'<', ..] => Ok(Self::Xml),
             [b'{', ..] => Ok(Self::AddressLines),
+            [] if start.is_empty() => Err(SourceError::Empty { path: path.into() }),
             _ => Self::of_table(path),
         }
     }

@@ -113,6 +113,7 @@ fn a_list_of_addresses_that_gives_little_is_refused_with_the_cause() {
         (HOUSES.replace(",4,", ",4,\""), "line 2: a quotation mark is never closed"),
         ("LON,LAT,NUMBER,STREET\n".to_owned(), "has no rows"),
         (feature(48.1, "4").replace("11.5001, 48.1", ""), "line 1: "),
+        (String::new(), "has no rows"),
         (collection, "one on each line"),
     ] {
         assert_refused(&[osm("Mühlweg", "").as_bytes(), list.as_bytes()], why);
