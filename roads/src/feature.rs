@@ -11,8 +11,7 @@ pub(crate) const POINTS_MAX: usize = 40_000;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Feature {
     pub(crate) kind: Kind,
-    /// May be empty. For an address, the house number. An address without one only has a postcode to
-    /// offer.
+    /// May be empty. For an address, the house number. One without it marks a postcode.
     pub(crate) name: String,
     /// The street of an address or a named place. May be empty.
     pub(crate) street: String,

@@ -134,7 +134,8 @@ impl<R: Read> Read for Gzip<R> {
     }
 }
 
-/// Bounds the items of a parser that holds a whole item in memory. Reading fails once an item is too long.
+/// Bounds the items of a parser that holds a whole item in memory. Reading fails once an item is
+/// too long.
 pub(crate) struct ItemReader {
     bytes: Box<dyn BufRead>,
     limit: Limit,
