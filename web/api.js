@@ -128,9 +128,9 @@ export function limited(ms, signal) {
 
 /**
  * An `anonymous` request has no token, and does not wait for one. `origin` names another node than the
- * page's.
+ * page's. A `file` is sent as it is, in place of a `body` in JSON.
  * @template [Body=unknown]
- * @typedef {{ body?: Body, headers?: Record<string, string>, signal?: AbortSignal,
+ * @typedef {{ body?: Body, file?: Blob, headers?: Record<string, string>, signal?: AbortSignal,
  *     retry_timeout_ms?: number, response_timeout_ms?: number, key?: string, anonymous?: boolean,
  *     origin?: string }} Options
  */
@@ -172,7 +172,7 @@ export async function request(method, path, options = {}) {
                     ...key,
                 },
                 cache: 'no-store',
-                ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+                body: options.file ?? JSON.stringify(body),
                 signal: limit.signal,
             });
             limit.extend();

@@ -25,7 +25,7 @@ pub struct Limits {
 /// Why a file is not a valid border.
 #[derive(Debug, thiserror::Error)]
 pub enum BorderError {
-    #[error(transparent)]
+    #[error("it is not GeoJSON: {0}")]
     Syntax(#[from] Box<geojson::Error>),
     #[error("it has no Polygon or MultiPolygon with an area")]
     NoPolygon,
@@ -36,6 +36,8 @@ pub enum BorderError {
     Position { feature: usize, polygon: usize, ring: usize, position: usize },
     #[error("its coordinates are not degrees; convert it with `ogr2ogr -t_srs EPSG:4326`")]
     Projected,
+    #[error("its coordinates seem to be swapped; in GeoJSON, the longitude comes first")]
+    Swapped,
 }
 
 /// A border that fits into a city's document.
@@ -101,6 +103,7 @@ fn polygons(json: GeoJson) -> Result<Vec<Polygon>, BorderError> {
             for (ring, positions) in (1..).zip(rings) {
                 let corners = (1..).zip(positions).map(|(position, at)| match *at.as_slice() {
                     [x, y, ..] if x.abs() <= 180.0 && y.abs() <= 90.0 => Ok(Coord { x, y }),
+                    [x, y, ..] if x.abs() <= 90.0 && y.abs() <= 180.0 => Err(BorderError::Swapped),
                     [_, _, ..] => Err(BorderError::Projected),
                     _ => Err(BorderError::Position { feature, polygon, ring, position }),
                 });

@@ -9,7 +9,7 @@ Object.assign(globalThis, {
     getComputedStyle: () => null,
     matchMedia: () => ({ matches: false, addEventListener() {} }),
 });
-const { areaOf, readGeoJson, simplified, surrounds, withCorner } = await import('../settings/borders.js');
+const { areaOf, surrounds, withCorner } = await import('../settings/borders.js');
 const { fixedIn, withPrices } = await import('../settings/prices.js');
 const { nameFrom } = await import('../settings/store.js');
 
@@ -24,38 +24,14 @@ const island = (lat, lng, radius, corners) =>
         };
     });
 
-test('a border keeps its largest rings and their areas within the limits', () => {
-    const islets = Array.from({ length: 9 }, (_, n) => island(41, -9 - n / 10, (n + 1) / 10_000, 50));
-    const mainland = island(41, -8, 0.1, 50_000);
-    const { rings, moved_m } = simplified([...islets, mainland], { rings: 8, corners: 512 });
-    assert.deepEqual([rings.length, rings.flat().length], [8, 512]);
-    assert(rings.every((ring) => ring.length >= 3));
-    assert(Math.abs(areaOf(rings[0]) / areaOf(mainland) - 1) < 0.01);
-    assert(moved_m > 1 && moved_m < 200, `${moved_m} m`);
-    assert(surrounds(rings[0], { lat: 41, lng: -8 }) && !surrounds(rings[0], { lat: 41, lng: -8.2 }));
-});
-
 test('a border on the 180th meridian has the area that it would have elsewhere', () => {
-    const areas = [0, 180].map((lng) =>
-        areaOf(simplified([island(-17, lng, 0.1, 900)], { rings: 1, corners: 32 }).rings[0]),
-    );
+    const areas = [0, 180].map((lng) => areaOf(island(-17, lng, 0.1, 900)));
     assert(Math.abs(areas[0] / areas[1] - 1) < 0.05);
 });
 
-test('a file that is no border is refused with the reason', () => {
-    const polygon = (...ring) => JSON.stringify({ type: 'Polygon', coordinates: [ring] });
-    for (const [text, reason] of [
-        ['<kml/>', /not GeoJSON/],
-        ['{"type":"Polygon","coordinates":7}', /not GeoJSON/],
-        ['null', /no Polygon/],
-        ['{"type":"Point","coordinates":[1,2]}', /no Polygon/],
-        [polygon([1, 1], [2, 2], [1, 1]), /no Polygon/],
-        [polygon([385_000, 6_672_000], [386_000, 6_672_000], [386_000, 6_673_000]), /not degrees/],
-        [polygon(['1', 1], [2, 1], [2, 2]), /not degrees/],
-        [polygon([35, 139], [36, 139], [36, 140]), /swapped/],
-    ])
-        assert.throws(() => readGeoJson(text), reason, text);
-    assert.equal(readGeoJson(polygon([1, 1], [2, 1], [2, 2], [1, 1]))[0].length, 3);
+test('a border surrounds only what is inside it', () => {
+    const ring = island(41, -8, 0.1, 500);
+    assert(surrounds(ring, { lat: 41, lng: -8 }) && !surrounds(ring, { lat: 41, lng: -8.2 }));
 });
 
 test('a new corner goes into the nearest side', () => {

@@ -1,18 +1,11 @@
-// The geometry of borders: reading GeoJSON (RFC 7946), simplifying it, and what lies inside.
+// The geometry of a border that is being drawn: its area, its sides, and what lies inside.
 
 import { METRES_PER_DEGREE } from '../geo.js';
 
 /** @import { LatLng } from '../street-map.js' */
 
 /** The corners of a polygon in their order. The first one is not repeated. @typedef {LatLng[]} Ring */
-/**
- * The most rings of a border, and the most corners of all together.
- * @typedef {{ rings: number, corners: number }} Limits
- */
 /** A place in metres east and north of some origin. @typedef {[number, number]} Flat */
-
-/** A corner that is nearer than this to the side between its neighbours adds nothing, in metres. */
-const EXACT_M = 0.5;
 
 /**
  * Returns the function that flattens the globe around a place (the equirectangular projection). It is exact
@@ -82,89 +75,4 @@ export function withCorner(rings, place) {
     );
     const nearest = sides.reduce((best, side) => (side.off < best.off ? side : best));
     return rings.map((ring) => (ring === nearest.ring ? ring.toSpliced(nearest.n + 1, 0, place) : ring));
-}
-
-/**
- * Returns all rings in any object of GeoJSON, as lists of `[lng, lat]`.
- * @param {any} json
- * @returns {any[]}
- */
-function ringsIn(json) {
-    if (json?.type === 'Polygon') return json.coordinates;
-    if (json?.type === 'MultiPolygon') return json.coordinates.flat();
-    const parts = json?.features ?? json?.geometries ?? (json?.geometry ? [json.geometry] : []);
-    return parts.flatMap(ringsIn);
-}
-
-/**
- * Reads the polygons of a GeoJSON file. Throws an error whose message is for the user.
- * @param {string} text
- * @returns {Ring[]}
- */
-export function readGeoJson(text) {
-    /** @type {Ring[]} */
-    let rings;
-    try {
-        rings = ringsIn(JSON.parse(text)).map((ring) =>
-            ring.map((/** @type {number[]} */ [lng, lat]) => ({ lat, lng })),
-        );
-    } catch {
-        throw new Error('The file is not GeoJSON.');
-    }
-    const within = (/** @type {unknown} */ degrees) =>
-        typeof degrees === 'number' && Math.abs(degrees) <= 180;
-    if (!rings.flat().every(({ lat, lng }) => within(lat) && within(lng)))
-        throw new Error('The coordinates are not degrees. Export the file again as WGS 84 (EPSG:4326).');
-    if (rings.flat().some(({ lat }) => Math.abs(lat) > 90))
-        throw new Error('The coordinates seem to be swapped. In GeoJSON, the longitude comes first.');
-    const isClosed = (/** @type {Ring} */ ring) => JSON.stringify(ring[0]) === JSON.stringify(ring.at(-1));
-    rings = rings.map((ring) => (isClosed(ring) ? ring.slice(0, -1) : ring));
-    rings = rings.filter((ring) => ring.length >= 3 && areaOf(ring) > 0);
-    if (!rings.length) throw new Error('The file has no Polygon or MultiPolygon.');
-    return rings;
-}
-
-/**
- * Fits a border into limits. It keeps the largest rings, and simplifies them together by the method of
- * Douglas and Peucker: it splits the side with the farthest corner until no corner is left to spend. No
- * corner of these rings lies farther than `moved_m` from the result.
- * @param {Ring[]} all
- * @param {Limits} limits
- * @returns {{ rings: Ring[], moved_m: number }}
- */
-export function simplified(all, limits) {
-    const bySize = all.map((ring) => ({ ring, area: areaOf(ring) })).sort((a, b) => b.area - a.area);
-    const outlines = bySize
-        .slice(0, limits.rings)
-        .map(({ ring }) => ({ ring, flat: flattened(ring), kept: [0] }));
-    const side = (
-        /** @type {typeof outlines[0]} */ outline,
-        /** @type {number} */ from,
-        to = outline.ring.length,
-    ) => {
-        const { flat } = outline;
-        let [farthest, off_m] = [from, -1];
-        for (let n = from + 1; n < to; n += 1) {
-            const off = offSide(at(flat, n), at(flat, from), at(flat, to));
-            if (off > off_m) [farthest, off_m] = [n, off];
-        }
-        return { outline, from, to, farthest, off_m };
-    };
-    const sides = outlines.map((outline) => side(outline, 0));
-    // Each ring gets its three corners before any gets a fourth.
-    const need = (/** @type {typeof sides[0]} */ { outline, off_m }) =>
-        off_m > 0 && outline.kept.length < 3 ? off_m + 360 * METRES_PER_DEGREE : off_m;
-    const worst = () => sides.reduce((best, it) => (need(it) > need(best) ? it : best));
-    // A ring has as many sides as corners.
-    for (let it = worst(); sides.length < limits.corners && need(it) > EXACT_M; it = worst()) {
-        const { outline, from, farthest, to } = it;
-        outline.kept.push(farthest);
-        sides.splice(sides.indexOf(it), 1, side(outline, from, farthest), side(outline, farthest, to));
-    }
-    // Six decimals are 11 cm.
-    const rounded = (/** @type {LatLng} */ { lat, lng }) => ({ lat: +lat.toFixed(6), lng: +lng.toFixed(6) });
-    const rings = outlines.map(({ ring, kept }) =>
-        kept.sort((a, b) => a - b).map((n) => rounded(at(ring, n))),
-    );
-    return { rings, moved_m: Math.max(0, worst().off_m) };
 }

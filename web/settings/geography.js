@@ -22,10 +22,6 @@ import {
     without,
 } from './store.js';
 
-/** As `RINGS_MAX` and `CORNERS_MAX` in `domain/src/policy/city.rs`, and `CORNERS_MAX` in `zone.rs`. */
-const CITY_LIMITS = { rings: 8, corners: 512 };
-const ZONE_LIMITS = { rings: 1, corners: 32 };
-
 /** @param {{ rings: [number, number][][] }} city @returns {Ring[]} */
 const ringsOf = ({ rings }) => rings.map((ring) => ring.map(([lat, lng]) => ({ lat, lng })));
 
@@ -92,7 +88,6 @@ const cityGroups = (classes, others) => [
             border({
                 name: 'rings',
                 label: 'Border of the city',
-                limits: CITY_LIMITS,
                 others: others.flatMap(({ body }) =>
                     ringsOf(body).map((corners) => ({ corners, label: body.name, colour: 'ink-3' })),
                 ),
@@ -250,7 +245,6 @@ export const zones = {
             border({
                 name: 'rings',
                 label: 'Border of the zone',
-                limits: ZONE_LIMITS,
                 within: true,
                 others: others.map(({ name, ring }) => ({ corners: ring, label: name, colour: 'ink-3' })),
             }),

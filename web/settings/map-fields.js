@@ -1,22 +1,22 @@
 // The fields that have a map: a border, which is drawn or imported, and a position.
 
 /** @import { Area, LatLng } from '../street-map.js' */
-/** @import { Limits, Ring } from './borders.js' */
+/** @import { Ring } from './borders.js' */
 /** @import { About, Control, Field } from './fields.js' */
 
 import { get, request } from '../api.js';
 import { h, show } from '../dom.js';
-import { distance, number, some } from '../format.js';
+import { number, some } from '../format.js';
 import { around, latOf, lngOf, pointOf } from '../geo.js';
 import { placeInput } from '../place-input.js';
 import { StreetMap } from '../street-map.js';
 import { url } from '../url.js';
-import { areaOf, readGeoJson, simplified, surrounds, withCorner } from './borders.js';
+import { areaOf, surrounds, withCorner } from './borders.js';
 import { Invalid } from './fields.js';
 import { notice } from './form.js';
 
-/** The largest file that is read. The border of a country has a few megabytes. */
-const FILE_MAX_BYTES = 20_000_000;
+/** As `CORNERS_MAX` in `domain/src/policy/city.rs` and `zone.rs`. */
+const CORNERS_MAX = { city: 512, zone: 32 };
 /** The highest zoom of the node's tiles, and the side of a tile in its own coordinates. */
 const ZOOM_MAX = 16;
 const EXTENT = 4_096;
@@ -106,7 +106,7 @@ const button = (label, onclick, disabled) =>
 /**
  * `others` are drawn for orientation. A border `within` a city can be found by search, and that of a city can
  * be the whole map.
- * @typedef {About & { limits: Limits, others: Area[], within?: boolean }} AboutBorder
+ * @typedef {About & { others: Area[], within?: boolean }} AboutBorder
  */
 
 /** @implements {Control} */
@@ -217,7 +217,8 @@ class BorderEditor {
 
     /** @param {LatLng} at @param {string | null} hit */
     #pick(at, hit) {
-        const [rings, held, { corners }] = [this.#rings, this.#held, this.#about.limits];
+        const [rings, held] = [this.#rings, this.#held];
+        const corners = CORNERS_MAX[this.#about.within ? 'zone' : 'city'];
         if (this.#isLocked) return;
         if (held)
             return this.#change(rings.map((ring) => ring.map((corner) => (corner === held ? at : corner))));
@@ -232,16 +233,9 @@ class BorderEditor {
         const [file] = this.#file.files ?? [];
         if (!file) return;
         try {
-            if (file.size > FILE_MAX_BYTES) throw new Error(`It has more than ${FILE_MAX_BYTES / 1e6} MB.`);
-            const all = readGeoJson(await file.text());
-            const { rings, moved_m } = simplified(all, this.#about.limits);
-            const [before, lost] = [all.flat().length, all.length - rings.length];
-            const remarks = [
-                rings.flat().length < before &&
-                    `Simplified from ${number(before)} corners, by at most ${distance(Math.ceil(moved_m))}.`,
-                lost && `Left out: the smallest ${lost} of the file's ${all.length} parts.`,
-            ];
-            this.#replace(rings, remarks.filter(Boolean).join(' '));
+            const path = url('/v1/borders', { zone: Boolean(this.#about.within) });
+            const { rings, summary } = await request('POST', path, { file });
+            this.#replace(rings, `Imported: ${summary}.`);
         } catch (error) {
             show(
                 this.#warning,

@@ -117,6 +117,8 @@ pub struct Access {
     /// Records no tracing span. For positions, which outnumber all other requests, and for
     /// monitoring.
     pub untraced: bool,
+    /// The body is a [file](super::extractors::FileBody), which may be larger than other bodies.
+    pub takes_file: bool,
 }
 
 impl Access {
@@ -132,6 +134,7 @@ impl Access {
             unaudited: false,
             any_device: false,
             untraced: false,
+            takes_file: false,
         }
     }
 

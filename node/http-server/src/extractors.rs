@@ -278,7 +278,7 @@ impl<T: DeserializeOwned + 'static, S: AsRef<HttpState> + Sync> FromRequest<S> f
     type Rejection = Problem;
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
-        let bytes = read_limited(&parts.headers, body, state.as_ref()).await?;
+        let bytes = read_limited(&parts.headers, body, state.as_ref().body_max_bytes).await?;
         let text: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
         let value: T = parse(text)?;
         if let Some(principal) = parts.extensions.get() {
@@ -288,25 +288,40 @@ impl<T: DeserializeOwned + 'static, S: AsRef<HttpState> + Sync> FromRequest<S> f
     }
 }
 
+/// Maximum size of a [`FileBody`], in bytes.
+pub(crate) const FILE_MAX_BYTES: usize = 20_000_000;
+
+/// A file that is sent as the body, to an endpoint that declares `takes_file`.
+#[derive(Debug)]
+pub struct FileBody(pub Bytes);
+
+impl<S: Sync> FromRequest<S> for FileBody {
+    type Rejection = Problem;
+    async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
+        let (parts, body) = request.into_parts();
+        read_limited(&parts.headers, body, FILE_MAX_BYTES).await.map(Self)
+    }
+}
+
 /// Reads the body, up to the size limit. Some of a larger body is read and discarded, because a
 /// client whose connection is closed while it writes never sees the error.
 pub async fn read_body(request: Request, http: &HttpState) -> Result<Bytes, Problem> {
     let (parts, body) = request.into_parts();
-    read_limited(&parts.headers, body, http).await
+    read_limited(&parts.headers, body, http.body_max_bytes).await
 }
 
-/// Reads a body that was split from its request, up to the size limit.
+/// Reads a body that was split from its request, up to `max` bytes.
 pub(crate) async fn read_limited(
     headers: &HeaderMap,
     body: Body,
-    http: &HttpState,
+    max: usize,
 ) -> Result<Bytes, Problem> {
     if !has_only_coding(headers, header::CONTENT_ENCODING, "identity")
         || !has_only_coding(headers, header::TRANSFER_ENCODING, "chunked")
     {
         return Err(Refusal::from(Code::UnsupportedEncoding).into());
     }
-    let max = http.body_max_bytes;
+
     let mut parts = body.into_data_stream();
     let mut body = Vec::new();
     let mut length = 0_usize;

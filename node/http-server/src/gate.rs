@@ -60,7 +60,7 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
             // The caller is unknown until the handler has checked the signature, so limit them by
             // IP address.
             let address = client_address(request.extensions(), request.headers(), &http.proxies);
-            let (request, _permit) = guard::admit(http, address.holder(), request).await?;
+            let (request, _permit) = guard::admit(http, address.holder(), access, request).await?;
             return Ok(endpoint.run(request, state).await);
         }
         Authentication::Public | Authentication::Emergency => {
@@ -101,7 +101,8 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
         let rate = |tenant| http.host.tenant_rate(tenant);
         let _tenant_permit =
             is_metered.then(|| http.tenant_limits.begin_request(&principal, rate)).transpose()?;
-        let (mut request, _permit) = guard::admit(http, principal.holder(), request).await?;
+        let (mut request, _permit) =
+            guard::admit(http, principal.holder(), access, request).await?;
         if let Some(audit) = &mut audit {
             request = Box::pin(audit.note_request(request)).await;
         }

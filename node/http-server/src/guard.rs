@@ -1,13 +1,13 @@
 //! Middleware around every request: trace id, load shedding (limits on requests in progress),
 //! timeout, error bodies and metrics.
 
-use super::access::{DRIVER, RIDER, Roles};
+use super::access::{Access, DRIVER, RIDER, Roles};
 use super::origin_check;
 use super::principal::Principal;
 use super::problem::Problem;
 use super::state::{CompletedRequest, HttpState};
 use crate::auth::Identity;
-use crate::extractors::read_limited;
+use crate::extractors::{FILE_MAX_BYTES, read_limited};
 use crate::problem::format_trace_id;
 use crate::request_trace::{RequestTrace, Sampled, Trace, Untraced};
 use actors::{ReadPermit, Runtime};
@@ -117,10 +117,12 @@ fn log(http: &HttpState, trace: u128, method: &str, route: &str, code: &str, sta
 pub async fn admit(
     http: &HttpState,
     holder: Holder,
+    access: Access,
     request: Request,
 ) -> Result<(Request, Permit), Problem> {
     let (parts, body) = request.into_parts();
-    let body = read_limited(&parts.headers, body, http).await?;
+    let max = if access.takes_file { FILE_MAX_BYTES } else { http.body_max_bytes };
+    let body = read_limited(&parts.headers, body, max).await?;
     Ok((Request::from_parts(parts, body.into()), begin_request(http, holder)?))
 }
 

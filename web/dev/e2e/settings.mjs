@@ -64,17 +64,17 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     const upload = (name, text) => page.fill('Import GeoJSON', stage.file(name, text));
     await edit('cities', 'Sampleton');
     await upload('notes.json', 'no border');
-    await page.see('The file is not GeoJSON.');
+    await page.see('it is not GeoJSON');
     await upload('swapped.geojson', geoJson(circle.map(({ lat, lng }) => [lat, lng])));
     await page.see('Latitude and longitude may be swapped.');
-    await page.see('512 corners. Simplified from 3,000 corners');
+    await page.see('of 3000 corners, and moves by at most');
     await page.audit('settings-swapped');
     await page.click('Swap them');
     await page.gone('may be swapped');
     assert.deepEqual((await stored('city.1')).rings, CITY.rings, 'a border is shown before it is saved');
     await save();
     const [ring] = (await stored('city.1')).rings;
-    assert.equal(ring.length, 512);
+    assert(ring.length > 200 && ring.length <= 512);
     assert(ring.every(([lat]) => Math.abs(lat - PLACES.station.lat) < 1));
 
     const box = (west, south, east, north) =>
