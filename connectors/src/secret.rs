@@ -35,7 +35,9 @@ pub struct SecretFile {
 
 /// Reads a secret from a file, without the line break at its end.
 pub fn secret_file(path: &str) -> Result<SecretFile, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| format!("cannot read it: {error}"))?;
+    let text = std::fs::File::open(path)
+        .and_then(files::read_text)
+        .map_err(|error| format!("cannot read it: {error}"))?;
     match text.trim() {
         "" => Err("it is empty".to_owned()),
         text => Ok(SecretFile { path: path.into(), secret: Secret::new(text) }),

@@ -21,14 +21,18 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
     ("workspace-hack", &["proto"], &[]),
     ("testkit", &["proto"], &[]),
     ("api", &["proto"], &["api", "fuzz"]),
-    ("connectors", &["api", "domain", "proto"], &["fuzz", "samples"]),
+    ("connectors", &["api", "domain", "files", "proto"], &["fuzz", "samples"]),
     ("membership", &["proto"], &["fuzz", "samples"]),
     ("ledger", &["membership", "proto"], &["fuzz", "samples"]),
     // Recorded rides are replayed with the driving times of their city.
     ("domain", &["proto"], &["roads", "samples"]),
     ("actors", &["domain", "ledger", "membership", "proto"], &["samples"]),
     ("forwarding", &["ledger", "membership", "proto"], &["api", "fuzz", "samples"]),
-    ("http-server", &["actors", "api", "connectors", "domain", "forwarding", "proto"], &["ledger"]),
+    (
+        "http-server",
+        &["actors", "api", "connectors", "domain", "files", "forwarding", "proto"],
+        &["ledger"],
+    ),
     (
         "emergency",
         &[

@@ -69,9 +69,10 @@ struct KeySet {
 
 /// Reads all keys of a file with a JWK set, including unsupported ones.
 pub fn read_keys(path: &Path) -> Result<Vec<Value>, KeySetError> {
-    let bytes = std::fs::read(path)
+    let text = std::fs::File::open(path)
+        .and_then(files::read_text)
         .map_err(|source| KeySetError::File { path: path.to_owned(), source })?;
-    parse(&bytes, &path.display().to_string())
+    parse(text.as_bytes(), &path.display().to_string())
 }
 
 /// Returns all keys of a JWK set, including unsupported ones. `from` is for errors.
