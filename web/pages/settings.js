@@ -12,6 +12,7 @@ import { checklist } from '../settings/checklist.js';
 import { classes, equipment } from '../settings/classes.js';
 import { formView } from '../settings/form.js';
 import { cities, places, zones } from '../settings/geography.js';
+import { imports } from '../settings/import.js';
 import { accounts, drivers, payouts, staff } from '../settings/people.js';
 import { extras, fixedPrices, tariffs } from '../settings/prices.js';
 import { failure, head } from '../ui.js';
@@ -21,7 +22,7 @@ import { failure, head } from '../ui.js';
  * @type {Record<string, Record<string, Section>>}
  */
 const MENU = {
-    People: { drivers, accounts, staff, payouts },
+    People: { drivers, accounts, staff, payouts, import: imports },
     Prices: { tariffs, 'fixed-prices': fixedPrices, extras },
     Cars: { classes, equipment },
     Map: { cities, zones, places },
@@ -33,7 +34,7 @@ const START = {
 };
 
 /** What the operators of a tenant may change here. The other sections edit documents of the platform. */
-const TENANT_MENU = { People: { drivers, accounts, payouts } };
+const TENANT_MENU = { People: { drivers, accounts, payouts, import: imports } };
 
 /** Returns the sections of an operator; `null` for accountants, who may open the payouts only. */
 function sectionsOfUser() {
@@ -54,7 +55,7 @@ function menu(all, current) {
 
 /**
  * @param {string} name
- * @param {Omit<Section, 'form'>} section
+ * @param {Section} section
  * @param {AbortSignal} signal
  * @param {() => void} again
  */
@@ -70,19 +71,19 @@ async function listPage(name, { title, about, add, list }, signal, again) {
     ];
 }
 
-/** @param {string} name @param {Section} section @param {Visit} visit */
-async function formPage(name, section, { signal, query }) {
+/** @param {string} name @param {string} title @param {Required<Section>['form']} describe @param {Visit} visit */
+async function formPage(name, title, describe, { signal, query }) {
     const id = query.get('edit');
     const isStep = query.get('from') === 'checklist';
     const back = isStep ? '#/settings' : `#/settings/${name}`;
-    const reload = () => section.form(id, signal);
+    const reload = () => describe(id, signal);
     const done = (/** @type {string | undefined} */ next) => {
         // "Back" must not lead to the form of something that exists by now.
         location.replace(next ? `#/settings/${name}?edit=${next}${isStep ? '&from=checklist' : ''}` : back);
     };
     const form = await reload();
     return [
-        head({ title: form.title, above: h('a', { href: back }, isStep ? START.title : section.title) }),
+        head({ title: form.title, above: h('a', { href: back }, isStep ? START.title : title) }),
         h(
             'div',
             { class: 'editor' },
@@ -102,10 +103,10 @@ export async function open(visit) {
     const content = h('div');
     const draw = async () => {
         try {
-            const isForm = section && (query.has('new') || query.has('edit'));
+            const isForm = query.has('new') || query.has('edit');
             content.replaceChildren(
-                ...(await (isForm
-                    ? formPage(name, section, visit)
+                ...(await (isForm && section?.form
+                    ? formPage(name, section.title, section.form, visit)
                     : listPage(name, section ?? START, signal, () => void draw()))),
             );
             if (query.has('new')) content.querySelector('input')?.focus({ preventScroll: true });

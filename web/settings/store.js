@@ -15,7 +15,7 @@ import { url } from '../url.js';
  * @property {string} about
  * @property {string} [add] the label of the button for a new entry
  * @property {(page: Page) => Promise<Child>} list
- * @property {(id: string | null, signal: AbortSignal) => Promise<Form>} form
+ * @property {(id: string | null, signal: AbortSignal) => Promise<Form>} [form]
  */
 /**
  * `link` opens the form of an id, and `again` reads the list again.
