@@ -35,6 +35,7 @@ import {
 } from '../ui.js';
 import { url } from '../url.js';
 import { secondsUntil } from '../verification.js';
+import { avoidedCard } from './avoided.js';
 import { amountOf } from './bill-actions.js';
 import { dutyButtons } from './duty.js';
 import { notesCard } from './notes.js';
@@ -429,6 +430,7 @@ async function rider({ main, signal, id }) {
                 get(url('/v1/payments/{id}', { id }), { signal, retry_timeout_ms: 0 }).catch(() => null),
             ),
         );
+        const avoided = await avoidedCard(path, person, signal, () => void draw());
         show(
             main,
             head({
@@ -473,6 +475,7 @@ async function rider({ main, signal, id }) {
                 ),
             ),
             notes,
+            avoided,
             h('section', { class: 'card' }, h('h2', 'Bookings'), rides),
         );
     };

@@ -293,7 +293,10 @@ export async function open({ main, signal, query }) {
             { class: 'choices', 'aria-label': 'Reports' },
             ...Object.entries(VIEWS).map(tab),
         );
-        const top = [h('div', { class: 'filters' }, tabs), ...figures(totals, ['', 'day', 'hour'].includes(by))];
+        const top = [
+            h('div', { class: 'filters' }, tabs),
+            ...figures(totals, ['', 'day', 'hour'].includes(by)),
+        ];
         if (!totals.length)
             return [...top, empty('No such rides in these days.', 'A ride appears here when it has ended.')];
         if (by === 'hour') return [...top, ...serviceCharts(totals, datesOf(query))];

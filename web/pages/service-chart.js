@@ -80,10 +80,16 @@ function chart(title, columns) {
 export function serviceCharts(hours, dates) {
     const byHour = Array.from({ length: 24 }, (_, n) => {
         const hour = String(n).padStart(2, '0');
-        return columnOf(hour, hours.filter(({ key }) => key.endsWith(hour)));
+        return columnOf(
+            hour,
+            hours.filter(({ key }) => key.endsWith(hour)),
+        );
     });
     const byDay = dates.map((date) =>
-        columnOf(dateText(date, { day: 'numeric' }), hours.filter(({ key }) => key.startsWith(date))),
+        columnOf(
+            dateText(date, { day: 'numeric' }),
+            hours.filter(({ key }) => key.startsWith(date)),
+        ),
     );
     return [chart('Rides by hour', byHour), ...(dates.length > 1 ? [chart('Rides by day', byDay)] : [])];
 }
