@@ -29,9 +29,9 @@ pub mod run;
 pub mod search;
 pub mod world;
 
-// These give `geo`, `rstar` and `libc` the features that they have in `hansom`, so that one build
-// of the dependencies serves both programs.
-use {geojson as _, object_store as _};
+// This gives `libc` the features that it has in `hansom`, so that one build of the dependencies
+// serves both programs.
+use object_store as _;
 
 /// Use the same allocator as the shipped binary, because it also makes simulations faster.
 #[global_allocator]

@@ -1,6 +1,7 @@
 //! The operators of a run with faults. They create two cities side by side, change prices, turn
 //! surge off and on, and offer bookings to drivers of their choice. `inspector` observes meanwhile.
 
+mod complaint;
 mod inspector;
 
 use super::prices::{payment_settings, sedan, surge_line, surge_of};
@@ -151,7 +152,8 @@ pub async fn create_cities(city: &City) {
 
 /// Works until all faults have ended.
 pub async fn run(city: Rc<City>) -> Notes {
-    let (acked, observed) = tokio::join!(work(&city), inspector::run(&city));
+    let (acked, observed, ()) =
+        tokio::join!(work(&city), inspector::run(&city), complaint::run(&city));
     Notes { acked, observed }
 }
 

@@ -72,6 +72,8 @@ pub struct Checks {
     pub ratings: usize,
     /// Nodes that quoted a surge that varies between places.
     pub slopes: usize,
+    /// Offers for a rider who avoids the nearest driver.
+    pub avoided: usize,
 }
 
 impl AddAssign for Checks {
@@ -80,6 +82,7 @@ impl AddAssign for Checks {
         self.parked += other.parked;
         self.ratings += other.ratings;
         self.slopes += other.slopes;
+        self.avoided += other.avoided;
     }
 }
 

@@ -330,10 +330,10 @@ impl SearchReport {
             row(&name, value);
         }
         if self.checks != Checks::default() {
-            let Checks { listed, parked, ratings, slopes } = self.checks;
+            let Checks { listed, parked, ratings, slopes, avoided } = self.checks;
             let value = format!(
                 "{listed} entries of lists, {parked} views of parked cars, {ratings} ratings, \
-                 {slopes} lines of surge"
+                 {slopes} lines of surge, {avoided} offers past an avoided driver"
             );
             row("operators checked", value);
         }

@@ -339,6 +339,16 @@ impl Provider for SimulatedProvider {
         })
     }
 
+    /// Simulated riders save their cards themselves.
+    fn find_card(
+        &self,
+        _: RiderId,
+        _: String,
+        _: String,
+    ) -> BoxFuture<'_, ProviderResult<Option<Card>>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// Only `hansom payments reconcile` reads statements, and it does not run in a simulation.
     fn statement(&self, _wanted: StatementQuery) -> BoxFuture<'_, ProviderResult<StatementPage>> {
         Box::pin(async { Ok(StatementPage::default()) })

@@ -23,6 +23,7 @@ fn all_common_features_work_together_during_a_gray_fault() {
         let outcome = run_checked(seed, &options);
         let availability = outcome.availability;
         assert!(availability.during_faults > 0 && availability.late == 0, "{availability:?}");
+        assert!(outcome.done.checks.avoided > 0, "the rider who avoids a driver got no offer");
         for feature in [Feature::Payments, Feature::Hails, Feature::SilentPhones] {
             assert!(outcome.took_effect(feature), "{:?}", outcome.effects);
         }

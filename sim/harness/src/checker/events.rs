@@ -52,6 +52,10 @@ fn bookings(received: &Received, at_end: &AtEnd) -> Vec<String> {
         if got.get(1) == Some(&"booking.opened") {
             got.remove(1);
         }
+        let replaced = got.extract_if(.., |topic| *topic == "booking.replaced").count();
+        if replaced != usize::from(record.is_replaced) {
+            found.push(format!("the consumer has {replaced} replacements of booking {booking}"));
+        }
         let fits = match status {
             BookingStatus::Cancelled => got == ["booking.created", "booking.cancelled"],
             BookingStatus::RequestExpired => got == ["booking.created", "booking.expired"],
@@ -112,8 +116,14 @@ mod tests {
     fn the_last_message_of_a_booking_is_missed_although_it_leaves_no_gap() {
         let created = message(1, "booking.created");
         let status = BookingStatus::RequestExpired;
-        let record =
-            BookingAtEnd { status, driver: None, trip: None, changes: 0, shared_seats: None };
+        let record = BookingAtEnd {
+            status,
+            driver: None,
+            trip: None,
+            changes: 0,
+            shared_seats: None,
+            is_replaced: false,
+        };
         let at_end = AtEnd {
             bookings: [(created.booking_id.unwrap(), Read::Is(record))].into(),
             ..AtEnd::default()

@@ -285,6 +285,7 @@ mod tests {
                 trip: Some(trip(n)),
                 changes: 0,
                 shared_seats: None,
+                is_replaced: false,
             };
             self.at_end.bookings.insert(booking(n), Read::Is(booked));
         }

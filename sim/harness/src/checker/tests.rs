@@ -73,7 +73,14 @@ impl Run {
     fn keep_booking(&mut self, b: u64, status: BookingStatus, with: Option<(u64, u64)>) {
         let has = with.map(|with| driver(with.0));
         let on = with.map(|with| trip(with.1));
-        let record = BookingAtEnd { status, driver: has, trip: on, changes: 0, shared_seats: None };
+        let record = BookingAtEnd {
+            status,
+            driver: has,
+            trip: on,
+            changes: 0,
+            shared_seats: None,
+            is_replaced: false,
+        };
         self.at_end.bookings.insert(booking(b), Read::Is(record));
     }
 

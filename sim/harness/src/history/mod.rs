@@ -65,7 +65,7 @@ impl ObservedState {
     /// A completed booking may be shown as paid or not. The node adds that from another record, and
     /// leaves it out if it cannot read that one.
     pub fn booking(sent_ms: u64, id: BookingId, booking: &BookingAtEnd) -> Self {
-        let BookingAtEnd { status, driver, trip, changes, shared_seats: _ } = booking;
+        let BookingAtEnd { status, driver, trip, changes, .. } = booking;
         let is_paid = *status == BookingStatus::Paid;
         let status = if is_paid { BookingStatus::Completed } else { *status };
         let step = match status {
@@ -550,6 +550,8 @@ pub struct BookingAtEnd {
     pub changes: u64,
     /// The seats of a rider who shares. `None` for a private ride.
     pub shared_seats: Option<u8>,
+    /// Whether another booking has taken its place.
+    pub is_replaced: bool,
 }
 
 impl From<&Booking> for BookingAtEnd {
@@ -561,6 +563,7 @@ impl From<&Booking> for BookingAtEnd {
             trip: booking.trip_id,
             changes: u64::try_from(left.count()).unwrap_or(u64::MAX),
             shared_seats: booking.share.then_some(booking.seats),
+            is_replaced: booking.replaced_by.is_some(),
         }
     }
 }

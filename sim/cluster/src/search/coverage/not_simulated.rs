@@ -21,6 +21,11 @@ const TESTS: &[CoveringTest] = &[
         name: "the_office_settles_a_raised_price_and_all_that_follows_uses_its_amount",
     },
     CoveringTest {
+        commands: &["OpenBalance"],
+        file: "node/tests/it/imports.rs",
+        name: "a_repeated_import_doubles_no_person_and_no_balance_and_sends_no_sms",
+    },
+    CoveringTest {
         commands: &["ChangeDriver"],
         file: "node/tests/it/cities.rs",
         name: "a_search_by_vehicle_type_finds_the_drivers_of_each_city",
