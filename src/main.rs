@@ -107,6 +107,10 @@ enum Tool {
     Archive(Box<commands::archive::ArchiveCommand>),
     /// Print the link with which a person signs in, such as the first operator.
     Invite(Box<commands::invite::InviteArgs>),
+    /// Check a CSV file of riders, drivers or rides for later, and import it.
+    Import(Box<commands::import::ImportArgs>),
+    /// Print all riders, drivers or rides for later as CSV.
+    Export(Box<commands::export::ExportArgs>),
     /// Export or erase all data of a rider or driver, as the GDPR requires.
     #[command(subcommand)]
     Person(Box<commands::person::PersonCommand>),
@@ -153,7 +157,14 @@ fn main() -> ExitCode {
     let opens_data = match &command {
         Command::Node(_) => true,
         Command::Tool(tool) => {
-            matches!(**tool, Tool::Ledger(_) | Tool::Backup(_) | Tool::Person(_))
+            matches!(
+                **tool,
+                Tool::Ledger(_)
+                    | Tool::Backup(_)
+                    | Tool::Person(_)
+                    | Tool::Import(_)
+                    | Tool::Export(_)
+            )
         }
     };
     if opens_data && let Err(error) = harden_process() {
@@ -226,6 +237,8 @@ async fn run(command: Tool) -> ExitCode {
         Tool::Backup(command) => commands::backup::run(*command).await,
         Tool::Archive(command) => commands::archive::run(*command).await,
         Tool::Invite(args) => commands::invite::run(*args).await,
+        Tool::Import(args) => commands::import::run(*args).await,
+        Tool::Export(args) => commands::export::run(*args).await,
         Tool::Person(command) => commands::person::run(*command).await,
         Tool::Ledger(command) => commands::ledger::run(command),
         Tool::Token(command) => commands::token::run(command),

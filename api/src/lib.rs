@@ -46,6 +46,7 @@ pub use admin::archive::*;
 pub use admin::backups::*;
 pub use admin::cluster::*;
 pub use admin::desk::*;
+pub use admin::imports::*;
 pub use admin::list::*;
 pub use admin::live::*;
 pub use delivery::*;

@@ -482,6 +482,7 @@ mod tests {
             client_secret: None,
             redirect_url: None,
             disputed_minor: 0,
+            sponsor: false,
         }
     }
 

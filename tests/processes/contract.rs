@@ -9,6 +9,7 @@ mod desk;
 mod emergencies;
 mod itineraries;
 mod logins;
+mod own_rules;
 mod payments;
 mod wallets;
 
@@ -167,6 +168,7 @@ impl Contract {
             self.assert_refused(&what, "RIDER_NOT_FOUND", |request| request).await;
         }
         self.bans(&rider, &driver).await;
+        self.own_rules().await;
         self.details(&rider, &driver).await;
         for path in [
             "GET /",

@@ -78,6 +78,7 @@ mod slow {
     #[cfg(target_os = "linux")]
     mod memory;
     mod monitoring;
+    mod moving;
     mod next;
     mod notifications;
     mod offers;

@@ -106,7 +106,14 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/vehicles", "RrDdGOPSA"),
     ("GET /v1/bookings", "OPS"),
     ("GET /v1/trips", "OPS"),
-    ("GET /v1/drivers", "OPSA"),
+    ("GET /v1/drivers", "GOPSA"),
+    ("GET /v1/riders", "GO"),
+    ("POST /v1/imports", "O"),
+    ("POST /v1/imports/table", "O"),
+    ("GET /v1/exports", "O"),
+    ("POST /v1/borders", "O"),
+    ("POST /v1/riders/{id}/avoided-drivers", "RGOS"),
+    ("POST /v1/trips/{id}/avoid-rider", "DGOS"),
     ("POST /v1/riders/{id}/card", "RGO"),
     ("POST /v1/riders/{id}/card/checkout", "RGO"),
     ("PUT /v1/riders/{id}/card", "RGO"),
@@ -244,6 +251,7 @@ fn query_of(operation: &str) -> &'static str {
         "GET /v1/policy/at" => "?lat=1&lng=1",
         "GET /v1/cluster/backups/object" => "?handle=x",
         "GET /v1/events" => "?wait_s=0",
+        "GET /v1/exports" | "POST /v1/imports/table" => "?of=riders",
         _ => "",
     }
 }
@@ -291,6 +299,13 @@ fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value)
         }
         "POST /v1/payments/{id}/raises" => json!({ "amount_minor": 1, "reason": "A toll" }),
         "POST /v1/payments/{id}/abandon-refund" => json!({ "refund": 1 }),
+        "POST /v1/imports" => json!({ "of": "riders", "check": true, "rows": [] }),
+        "POST /v1/imports/table" => json!("name"),
+        "POST /v1/borders" => {
+            json!({ "type": "Polygon", "coordinates": [[[0, 0], [1, 0], [1, 1], [0, 0]]] })
+        }
+        "POST /v1/riders/{id}/avoided-drivers" => json!({ "driver_id": dee, "avoid": false }),
+        "POST /v1/trips/{id}/avoid-rider" => json!({ "avoid": false }),
         "POST /v1/trips/{id}/rating" => json!({ "stars": 5 }),
         "POST /v1/trips/{id}/cash" => json!({ "paid": true }),
         "POST /v1/trips/{id}/safety-check" => json!({ "safe": true }),

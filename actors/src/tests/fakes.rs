@@ -305,6 +305,14 @@ impl Provider for Fakes {
     ) -> BoxFuture<'_, Result<Option<Card>, ProviderError>> {
         unimplemented!()
     }
+    fn find_card(
+        &self,
+        _: RiderId,
+        _: String,
+        _: String,
+    ) -> BoxFuture<'_, Result<Option<Card>, ProviderError>> {
+        unimplemented!()
+    }
     fn statement(&self, _: StatementQuery) -> BoxFuture<'_, Result<StatementPage, ProviderError>> {
         unimplemented!()
     }

@@ -82,7 +82,7 @@ pub struct ListedTrip {
 }
 
 /// A driver in a list.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ListedDriver {
     /// The driver.
     #[serde(with = "text")]
@@ -117,6 +117,9 @@ pub struct ListedDriver {
     /// The trip of that booking.
     #[serde(default, with = "text::maybe")]
     pub trip_id: Option<TripId>,
+    /// The whole record, if the request has `whole` or `external_id`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub driver: Option<Box<crate::Driver>>,
 }
 
 /// A page of a list of bookings.
@@ -141,8 +144,19 @@ pub struct TripList {
     pub partial: bool,
 }
 
+/// A page of a list of riders.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct RiderList {
+    /// The riders, at most as many as requested.
+    pub riders: Vec<crate::Rider>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
+    /// True if a part of the cluster did not respond, so that riders may be missing.
+    pub partial: bool,
+}
+
 /// A page of a list of drivers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct DriverList {
     /// The drivers, at most as many as requested.
     pub drivers: Vec<ListedDriver>,

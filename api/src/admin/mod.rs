@@ -4,5 +4,6 @@ pub(crate) mod archive;
 pub(crate) mod backups;
 pub(crate) mod cluster;
 pub(crate) mod desk;
+pub(crate) mod imports;
 pub(crate) mod list;
 pub(crate) mod live;

@@ -494,7 +494,9 @@ api_enum! {
         CashKept,
         /// Another region has billed a cash ride too, so the driver owes its tax and commission
         /// only there: the balance rises. Only the cluster posts this.
-        Reversal,
+ Reversal,
+        /// A sponsor has paid their share of a ride: the balance rises. Only the cluster posts this.
+        Sponsor,
     }
 }
 

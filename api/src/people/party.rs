@@ -26,7 +26,7 @@ api_enum! {
 }
 
 /// The registration of a rider.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewRider {
     /// The name that drivers see, without control characters. Several riders may have the same.
@@ -50,6 +50,37 @@ pub struct NewRider {
     /// pay by `ACCOUNT`, and gets no strikes. Only operators set it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub account: bool,
+    /// The ratings from another system. Only gateways and operators set them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rating: Option<BroughtRating>,
+    /// A card that another system has saved at the payment service, which must confirm it. Only
+    /// gateways and operators set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub card: Option<BroughtCard>,
+}
+
+/// The ratings that a person has had in another system.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BroughtRating {
+    /// Their mean.
+    #[schema(minimum = 1, maximum = 5)]
+    pub mean: f64,
+    /// Their number. More than 199 weigh as much as those.
+    #[schema(minimum = 1)]
+    pub count: u32,
+}
+
+/// A card in your account at the payment service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BroughtCard {
+    /// The id of the customer, such as `cus_...`.
+    #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    pub customer: String,
+    /// The id of their payment method, such as `pm_...`.
+    #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    pub payment_method: String,
 }
 
 /// New details of a rider. A missing field keeps its value, and `null` removes it.
@@ -268,7 +299,7 @@ pub struct Vehicle {
 }
 
 /// The registration of a driver.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewDriver {
     /// The name that riders see, without control characters. Several drivers may have the same.
@@ -294,6 +325,9 @@ pub struct NewDriver {
     /// The number of the driver's taxi licence. Only gateways and operators may set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub licence_number: Option<Reference>,
+    /// The ratings from another system. Only gateways and operators set them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rating: Option<BroughtRating>,
 }
 
 fn city_one() -> u16 {
@@ -312,6 +346,7 @@ impl NewDriver {
             phone: None,
             locale: None,
             licence_number: None,
+            rating: None,
         }
     }
 }

@@ -323,6 +323,18 @@ impl Provider for Providers {
         })
     }
 
+    fn find_card(
+        &self,
+        rider: RiderId,
+        customer: String,
+        method: String,
+    ) -> ProviderFuture<'_, Option<Card>> {
+        Box::pin(async move {
+            let find = |stripe: Stripe| async move { stripe.find_card(customer, &method).await };
+            self.call(ProviderSelector::First(rider.slot()), find).await
+        })
+    }
+
     fn statement(&self, wanted: StatementQuery) -> ProviderFuture<'_, StatementPage> {
         Box::pin(async move {
             let name = wanted.provider.clone();

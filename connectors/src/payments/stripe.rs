@@ -691,6 +691,30 @@ impl Stripe {
         }))
     }
 
+    pub(super) async fn find_card(
+        &self,
+        customer: String,
+        method: &str,
+    ) -> Result<Option<Card>, ProviderError> {
+        let request = self.get(url_path!("payment_methods/{}", method), &[]);
+        let body: serde_json::Value = match self.send(request).await {
+            Ok(body) => body,
+            Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => return Ok(None),
+            Err(error) => return Err(error.into()),
+        };
+        if body["customer"] != *customer || body["card"].is_null() {
+            return Ok(None);
+        }
+        let MethodBody { id, card } = MethodBody::deserialize(&body).map_err(|_| unreadable())?;
+        Ok(Some(Card {
+            provider: self.settings.name.clone(),
+            customer: validate_id(customer)?,
+            method: validate_id(id)?,
+            brand: card.brand,
+            last4: card.last4,
+        }))
+    }
+
     pub(super) async fn statement(
         &self,
         wanted: &StatementQuery,

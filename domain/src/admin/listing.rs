@@ -8,11 +8,13 @@ use proto::record::admin::desk::DeskJob;
 use proto::record::admin::list::{
     BookingPhase, BookingRow, DriverRow, HoldsRow, ListKind, ListPage, ListQuery, ListRow, TripRow,
 };
+use proto::record::notifications::{Contacts, Private};
+use proto::record::people::party::Party;
 use proto::record::{
     Booking, BookingState, CityId, Driver, DriverStatus, Key, OfferState, Payment, Rider, Trip,
     TripState,
 };
-use proto::{BookingId, DriverId, PaymentId, Scope, TripId, WallMs};
+use proto::{BookingId, DriverId, PaymentId, RiderId, Scope, TripId, WallMs};
 use serde::de::DeserializeOwned;
 
 /// Maximum number of records that one page reads. At a few microseconds each, a page occupies its
@@ -30,7 +32,13 @@ pub fn first_key(query: &ListQuery) -> Key {
         }
         ListKind::Trips(_) => Key::Trip(TripId::from_raw(query.from)),
         ListKind::Payments => Key::Payment(PaymentId::from_raw(query.from)),
-        ListKind::Drivers(_) | ListKind::Holds | ListKind::CallSign(_) => {
+        ListKind::WholeRiders => {
+            Key::Rider(RiderId::from_raw(u64::try_from(query.from).unwrap_or(u64::MAX)))
+        }
+        ListKind::Drivers(_)
+        | ListKind::WholeDrivers(_)
+        | ListKind::Holds
+        | ListKind::CallSign(_) => {
             Key::Driver(DriverId::from_raw(u64::try_from(query.from).unwrap_or(u64::MAX)))
         }
     }
@@ -67,6 +75,17 @@ pub fn page<'a>(
             (ListKind::CallSign(sign), Key::Driver(id)) => {
                 (reader.driver(value, &[], Some(sign))?, id.to_raw().checked_add(1).map(u128::from))
             }
+            (ListKind::WholeRiders, Key::Rider(id)) => {
+                let mail = reader.mail(Party::Rider(id))?;
+                let row = ListRow::WholeRider(codec::decode(value)?, mail);
+                ((!id.is_street()).then_some(row), id.to_raw().checked_add(1).map(u128::from))
+            }
+            (ListKind::WholeDrivers(statuses), Key::Driver(id)) => {
+                let mail = reader.mail(Party::Driver(id))?;
+                let row = ListRow::WholeDriver(codec::decode(value)?, mail);
+                let is_listed = reader.driver(value, statuses, None)?.is_some();
+                (is_listed.then_some(row), id.to_raw().checked_add(1).map(u128::from))
+            }
             (ListKind::Holds, Key::Driver(id)) => {
                 (reader.holds(value)?, id.to_raw().checked_add(1).map(u128::from))
             }
@@ -79,6 +98,8 @@ pub fn page<'a>(
         };
         if matches!(&row, Some(ListRow::Booking(BookingRow { job: Some(_), .. }))) {
             job_bytes += 2 * value.len(); // the row repeats the places
+        } else if matches!(&row, Some(ListRow::WholeRider(..) | ListRow::WholeDriver(..))) {
+            job_bytes += value.len();
         }
         page.rows.extend(row);
         if page.rows.len() >= query.max.into() || read == READ_MAX || job_bytes >= PAGE_BYTES {
@@ -112,6 +133,10 @@ struct Reader<'q, F> {
 impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
     fn read<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>, CodecError> {
         (self.find)(key).map(codec::decode).transpose()
+    }
+
+    fn mail(&self, party: Party) -> Result<Option<Private>, CodecError> {
+        Ok(self.read::<Contacts>(Key::Contacts(party))?.and_then(|it| it.contact.mail))
     }
 
     /// Returns true if a state has lasted long enough. Without a time, it is only listed if any age
@@ -216,21 +241,28 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
         if !wanted || !self.is_old(since) || !self.is_in(driver.city) {
             return Ok(None);
         }
-        let first = driver.accepted().next();
-        Ok(Some(ListRow::Driver(DriverRow {
-            id: driver.id,
-            status,
-            since,
-            city: driver.city,
-            kind: driver.vehicle.kind,
-            offer: driver.offered().map(|offer| offer.id),
-            booking: first.map(|job| job.offer.booking),
-            trip: first.and_then(|job| job.trip()),
-            plate: driver.vehicle.plate.clone(),
-            call_sign: driver.vehicle.call_sign.clone(),
-            verified_until: driver.kyc.as_ref().map(|kyc| kyc.until),
-            name: driver.name,
-        })))
+        Ok(Some(ListRow::Driver(driver_row(driver))))
+    }
+}
+
+/// Returns what a list shows of a driver.
+pub fn driver_row(driver: Driver) -> DriverRow {
+    let status = driver.status();
+    let since = driver_since(&driver, status);
+    let first = driver.accepted().next();
+    DriverRow {
+        id: driver.id,
+        status,
+        since,
+        city: driver.city,
+        kind: driver.vehicle.kind,
+        offer: driver.offered().map(|offer| offer.id),
+        booking: first.map(|job| job.offer.booking),
+        trip: first.and_then(|job| job.trip()),
+        plate: driver.vehicle.plate.clone(),
+        call_sign: driver.vehicle.call_sign.clone(),
+        verified_until: driver.kyc.as_ref().map(|kyc| kyc.until),
+        name: driver.name,
     }
 }
 

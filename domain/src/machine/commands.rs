@@ -33,14 +33,8 @@ impl Machine {
         street::check_command(&command)?;
         let seeded_bugs = self.seeded_bugs;
         match command {
-            Command::RegisterRider { rider: id, external_id, name, profile } => {
-                let new = rider::new_rider(id, external_id, name, profile);
-                let mut events = Vec::new();
-                let rider = rider::register(self.riders.get(&id).as_deref(), new, &mut events)?;
-                self.riders.insert(id, rider.clone());
-                effects.emit(Key::Rider(id), events);
-                Ok(Entity::Rider(Box::new(rider)))
-            }
+            Command::RegisterRider { rider: id, external_id, name, profile, brought } => self
+                .register_rider(rider::new_rider(id, external_id, name, profile), brought, effects),
             Command::CreateBooking { booking, rider, draft } => {
                 self.create_booking(at, booking, rider, draft, effects)
             }
@@ -126,15 +120,14 @@ impl Machine {
                 vehicle,
                 kyc,
                 profile,
+                brought,
             } => {
                 let details =
                     driver::Registration { id, external_id, name, city, vehicle, kyc, profile };
-                let new = driver::new_driver(details);
-                let mut events = Vec::new();
-                let driver = driver::register(self.drivers.get(&id), new, &mut events)?;
-                self.drivers.insert(id, driver.clone());
-                effects.emit(Key::Driver(id), events);
-                Ok(Entity::Driver(Box::new(driver)))
+                self.register_driver(driver::new_driver(details), brought, effects)
+            }
+            Command::OpenBalance { party, currency, minor, signature } => {
+                self.open_balance(at, party, (currency, minor), signature, effects)
             }
             Command::SetDuty { driver, online } => {
                 self.update_driver(at, driver, effects, |driver, events| {

@@ -89,7 +89,7 @@ fn list_tag(of: &ListKind) -> Option<ListTag> {
         ListKind::CallSign(call_sign) => Some(ListTag::Driver(call_sign_tag(call_sign))),
         ListKind::Holds => Some(ListTag::Driver(DriverTag::HasHolds)),
         ListKind::Promised(driver) => Some(ListTag::Booking(BookingTag::Promised(*driver))),
-        ListKind::Drivers(statuses) => {
+        ListKind::Drivers(statuses) | ListKind::WholeDrivers(statuses) => {
             let has_idle = statuses.is_empty() || statuses.contains(&DriverStatus::Offline);
             (!has_idle).then_some(ListTag::Driver(DriverTag::OnDuty))
         }
@@ -97,7 +97,7 @@ fn list_tag(of: &ListKind) -> Option<ListTag> {
             let has_later = phases.is_empty() || phases.contains(&BookingPhase::Scheduled);
             (!has_later).then_some(ListTag::Booking(BookingTag::Current))
         }
-        ListKind::Trips(_) | ListKind::Payments => None,
+        ListKind::Trips(_) | ListKind::Payments | ListKind::WholeRiders => None,
     }
 }
 

@@ -32,6 +32,7 @@ mod pickups;
 mod pricing;
 mod refunds;
 mod regions;
+mod registration;
 mod riders;
 mod rides;
 mod shared_bills;

@@ -73,6 +73,14 @@ pub trait Provider: Send + Sync + 'static {
         rider: RiderId,
         setup: String,
     ) -> BoxFuture<'_, Result<Option<Card>, ProviderError>>;
+    /// Returns a card that the first provider has saved for a customer, through another system.
+    /// `None` if it has no such card, or not for that customer.
+    fn find_card(
+        &self,
+        rider: RiderId,
+        customer: String,
+        method: String,
+    ) -> BoxFuture<'_, Result<Option<Card>, ProviderError>>;
     /// Returns a page of the charges or refunds of a time.
     fn statement(
         &self,

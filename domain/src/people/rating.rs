@@ -13,6 +13,13 @@ use proto::{Code, TripId};
 /// At this number, sum and number of ratings are halved, so that recent rides count more.
 const DECAY_THRESHOLD: u32 = 200;
 
+/// Returns the rating of a person who has had `count` ratings with this mean, in thousandths of a
+/// star. Many ratings weigh no more than they would if they had been given here.
+pub fn brought(mean_milli: u32, count: u32) -> Rating {
+    let count = count.min(DECAY_THRESHOLD - 1);
+    Rating { sum: (mean_milli * count + 500) / 1_000, count }
+}
+
 /// Lets both sides rate a trip, if it is completed. The rider's trip before it can no longer be
 /// rated.
 pub fn open(rider: &mut Rider, trip: &Trip) {

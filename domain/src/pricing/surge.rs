@@ -472,7 +472,7 @@ mod tests {
 
     #[test]
     fn a_table_was_counted_before_its_minute() {
-        let surge_table = SurgeTable { city: CITY, minute: 7, rows: Vec::new() };
+        let surge_table = SurgeTable { city: CITY, minute: 7, rows: Vec::new(), unserved: None };
         assert_eq!(counted_at(&surge_table), WallMs(405_000));
     }
 
@@ -499,7 +499,7 @@ mod tests {
                     let Count { requested, found, free } = *it;
                     SurgeRow { kind: KIND, area, requested, found, free, level_bp: 0, surge_bp: 0 }
                 });
-                let mut surge_table = SurgeTable { city: CITY, minute: 0, rows: rows.collect() };
+                let mut surge_table = SurgeTable { city: CITY, minute: 0, rows: rows.collect(), unserved: None,};
                 surge_table.rows.sort_by_key(|row| row.area);
                 areas().into_iter().map(|area| ratio_bp(smooth_counts(&surge_table, KIND, area))).collect()
             };

@@ -52,6 +52,7 @@ pub fn new_rider(
         history_start: None,
         used_vouchers: None,
         avoided: None,
+        opened_in: None,
     }
 }
 

@@ -56,6 +56,7 @@ pub fn check_command(command: &Command) -> Result<(), Code> {
             | Command::BanRider { .. }
             | Command::SetCard { .. }
             | Command::SetAvoided { .. }
+            | Command::OpenBalance { .. }
             | Command::FundWallet { .. }
             | Command::ChangeContacts { .. }
             | Command::AddNote { .. }

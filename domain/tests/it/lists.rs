@@ -116,7 +116,12 @@ impl Partition {
         let rows = self.page(now, query).rows.into_iter();
         let id = |row: ListRow| match row {
             ListRow::Booking(row) => row.id,
-            ListRow::Trip(_) | ListRow::Driver(_) | ListRow::Holds(_) | ListRow::Payment(_) => {
+            ListRow::Trip(_)
+            | ListRow::Driver(_)
+            | ListRow::Holds(_)
+            | ListRow::Payment(_)
+            | ListRow::WholeRider(..)
+            | ListRow::WholeDriver(..) => {
                 panic!("not a booking: {row:?}")
             }
         };

@@ -28,6 +28,8 @@ pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Ref
     let tip = "set tip_minor, which is the rider's money";
     rules! {
         NewRider(it) if it.account => OPERATOR, "set account";
+        NewRider(it) if it.rating.is_some() || it.card.is_some() => GATEWAY, "set rating or card";
+        NewDriver(it) if it.rating.is_some() => GATEWAY, "set rating";
         RiderChanges(it) if it.account.is_some() => OPERATOR, "set account";
         RiderChanges(it) if it.daily_allowance_minor.is_some()
             => OPERATOR, "set daily_allowance_minor";

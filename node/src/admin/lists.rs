@@ -3,13 +3,14 @@
 
 use crate::App;
 use crate::admin::views::{
-    listed_bookings, listed_drivers, listed_holds, listed_payments, listed_trips,
+    listed_bookings, listed_drivers, listed_holds, listed_payments, listed_riders, listed_trips,
 };
 use crate::http::openapi;
 use crate::input::ride::{booking_phase, driver_statuses, trip_state};
+use crate::people::parties::registration_scope;
 use api::{
-    BookingList, BookingStatus, DriverList, DriverStatus, HoldList, PaymentList, TripList,
-    TripStatus,
+    BookingList, BookingStatus, DriverList, DriverStatus, HoldList, PaymentList, RiderList,
+    TripList, TripStatus,
 };
 use axum::extract::State;
 use axum::response::IntoResponse;
@@ -18,10 +19,11 @@ use http_server::extractors::{QueryParams, RequestContext};
 use http_server::problem::Problem;
 use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::CityId;
 use proto::record::admin::list::{ListKind, ListQuery, ListRow};
-use proto::rpc::ListRecords;
-use proto::{GroupId, Slot};
+use proto::rpc::{GetDriver, GetRider, ListRecords};
+use proto::{DriverId, GroupId, RiderId, Slot};
 use serde::Deserialize;
 use std::str::FromStr;
 use utoipa::IntoParams;
@@ -68,10 +70,21 @@ impl FromStr for PageCursor {
 }
 
 /// A page before its rows are converted.
-struct RawListPage {
-    rows: Vec<ListRow>,
-    next_cursor: Option<String>,
-    partial: bool,
+pub(crate) struct RawListPage {
+    pub(crate) rows: Vec<ListRow>,
+    pub(crate) next_cursor: Option<String>,
+    pub(crate) partial: bool,
+}
+
+/// Returns the longest page that begins at a cursor.
+pub(crate) async fn full_page(
+    app: &App,
+    call: &RequestContext,
+    cursor: Option<String>,
+    of: ListKind,
+) -> Result<RawListPage, Problem> {
+    let wanted = ListParams { city: None, older_than_s: None, cursor, limit: Some(PAGE_SIZE_MAX) };
+    page(app, call, &wanted, of).await
 }
 
 async fn page(
@@ -137,10 +150,6 @@ fn trip_filter(state: Option<TripStatus>) -> ListKind {
     ListKind::Trips(state.map(trip_state).into_iter().collect())
 }
 
-fn driver_filter(state: Option<DriverStatus>) -> ListKind {
-    ListKind::Drivers(state.map(driver_statuses).unwrap_or_default())
-}
-
 /// Defines the filter and the handler of each list.
 macro_rules! lists {
     ($(
@@ -182,7 +191,6 @@ macro_rules! lists {
 
 access!(bookings: DISPATCHER | SUPPORT, Filtered);
 access!(trips: DISPATCHER | SUPPORT, Filtered);
-access!(drivers: STAFF, Filtered);
 lists! {
     /// Lists bookings of all riders.
     ///
@@ -199,13 +207,107 @@ lists! {
     trips "/v1/trips" "list_trips" "trips"
         TripsIn "Only trips with this status." TripStatus
         trip_filter => TripList trips listed_trips;
-    /// Lists drivers.
-    ///
-    /// For operators. `older_than_s` leaves out drivers who are offline. A page may have fewer
-    /// entries than requested, or none.
-    drivers "/v1/drivers" "list_drivers" "drivers"
-        DriversIn "Only drivers with this status." DriverStatus
-        driver_filter => DriverList drivers listed_drivers;
+}
+
+/// Which riders to list.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct RidersIn {
+    /// Only the rider with this `external_id`. That needs no scan, and no further page.
+    external_id: Option<String>,
+}
+
+/// Which drivers to list.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct DriversIn {
+    /// Only drivers with this status.
+    state: Option<DriverStatus>,
+    /// Only the driver with this `external_id`, whatever the other parameters say.
+    external_id: Option<String>,
+    /// True adds each driver's whole record, with their balances.
+    #[serde(default)]
+    whole: bool,
+}
+
+/// Returns the page of a lookup by key.
+fn single(found: Result<ListRow, Refusal>) -> Result<RawListPage, Refusal> {
+    let rows = match found {
+        Err(refusal) if matches!(refusal.code, Code::RiderNotFound | Code::DriverNotFound) => {
+            vec![]
+        }
+        found => vec![found?],
+    };
+    Ok(RawListPage { rows, next_cursor: None, partial: false })
+}
+
+access!(riders: GATEWAY, Filtered);
+/// Lists riders, with their whole records.
+///
+/// For gateways and operators. A page may have fewer entries than requested, or none.
+#[utoipa::path(
+    get,
+    path = "/v1/riders",
+    operation_id = "list_riders",
+    tag = "riders",
+    params(RidersIn, ListParams),
+    responses((status = 200, description = "A page", body = RiderList), openapi::Operations),
+)]
+pub(crate) async fn riders(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(wanted): QueryParams<ListParams>,
+    QueryParams(filter): QueryParams<RidersIn>,
+) -> Reply {
+    if wanted.city.is_some() || wanted.older_than_s.is_some() {
+        return Err(Problem::bad_request("query", "riders have neither a city nor a status"));
+    }
+    let RawListPage { rows, next_cursor, partial } = if let Some(key) = &filter.external_id {
+        let rider = RiderId::of_name_in(registration_scope(&app, &call)?, key);
+        let found = app.router.send(GetRider { rider }, call.context()).await.result;
+        single(found.map(|it| ListRow::WholeRider(Box::new(it), None)))?
+    } else {
+        app.cluster_info.require_level(Level::FOURTH)?;
+        page(&app, &call, &wanted, ListKind::WholeRiders).await?
+    };
+    let view =
+        |reader| Ok(RiderList { riders: listed_riders(reader, rows)?, next_cursor, partial });
+    Ok(Json(call.reader().view(view)?).into_response())
+}
+
+access!(drivers: STAFF | GATEWAY, Filtered);
+/// Lists drivers.
+///
+/// For staff and gateways. `older_than_s` leaves out drivers who are offline. A page may have fewer
+/// entries than requested, or none.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers",
+    operation_id = "list_drivers",
+    tag = "drivers",
+    params(DriversIn, ListParams),
+    responses((status = 200, description = "A page", body = DriverList), openapi::Operations),
+)]
+pub(crate) async fn drivers(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(wanted): QueryParams<ListParams>,
+    QueryParams(filter): QueryParams<DriversIn>,
+) -> Reply {
+    let statuses = filter.state.map(driver_statuses).unwrap_or_default();
+    let RawListPage { rows, next_cursor, partial } = if let Some(key) = &filter.external_id {
+        let driver = DriverId::of_name_in(registration_scope(&app, &call)?, key);
+        let found = app.router.send(GetDriver { driver }, call.context()).await.result;
+        single(found.map(|it| ListRow::WholeDriver(Box::new(it), None)))?
+    } else if filter.whole {
+        app.cluster_info.require_level(Level::FOURTH)?;
+        page(&app, &call, &wanted, ListKind::WholeDrivers(statuses)).await?
+    } else {
+        page(&app, &call, &wanted, ListKind::Drivers(statuses)).await?
+    };
+    let view =
+        |reader| Ok(DriverList { drivers: listed_drivers(reader, rows)?, next_cursor, partial });
+    Ok(Json(call.reader().view(view)?).into_response())
 }
 
 access!(holds: SUPPORT | ACCOUNTANT, Filtered);

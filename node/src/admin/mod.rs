@@ -20,6 +20,7 @@ pub(crate) fn routes() -> Routes {
         lists::bookings,
         lists::trips,
         lists::drivers,
+        lists::riders,
         lists::holds,
         lists::payments,
         search::search,

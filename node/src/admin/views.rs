@@ -2,9 +2,10 @@
 
 use crate::admin::live::jobs::job;
 use crate::payments::views::bare_payment;
-use crate::people::views::driver_status;
+use crate::people::views::{self as people, driver_status};
 use crate::rides::views::destination;
 use crate::rides::views::{booking_status, place, trip_status};
+use domain::admin::listing;
 use http_server::reader::{DataKind, Reader};
 use proto::code::Refusal;
 use proto::record::admin::list::{BookingRow, DriverRow, HoldsRow, ListRow, TripRow};
@@ -73,9 +74,27 @@ pub(crate) fn listed_drivers(
         offer_id: row.offer,
         booking_id: row.booking,
         trip_id: row.trip,
+        driver: None,
     };
-    let of_kind = |row| if let ListRow::Driver(row) = row { Some(driver(row)) } else { None };
-    Ok(rows.into_iter().filter_map(of_kind).collect())
+    let mut listed = Vec::new();
+    for row in rows {
+        if let ListRow::Driver(row) = row {
+            listed.push(driver(row));
+        } else if let ListRow::WholeDriver(record, _) = row {
+            let whole = Some(Box::new(people::driver(reader, (*record).clone())?));
+            listed
+                .push(api::ListedDriver { driver: whole, ..driver(listing::driver_row(*record)) });
+        }
+    }
+    Ok(listed)
+}
+
+pub(crate) fn listed_riders(
+    reader: Reader,
+    rows: Vec<ListRow>,
+) -> Result<Vec<api::Rider>, Refusal> {
+    let of_kind = |row| if let ListRow::WholeRider(it, _) = row { Some(*it) } else { None };
+    rows.into_iter().filter_map(of_kind).map(|rider| people::rider(reader, rider)).collect()
 }
 
 pub(crate) fn listed_holds(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::Hold>, Refusal> {

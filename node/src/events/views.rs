@@ -107,9 +107,8 @@ pub(crate) fn message(
             (booking, "offers.created", content)
         }
         EventKind::OfferClosed { offer, driver, why } => {
-            let booking = source.booking()?;
             let (topic, content) = offer_closed(offer, driver, why);
-            (booking, topic, content)
+            (source.booking()?, topic, content)
         }
         EventKind::SearchWidened { attempt, radius_m, why } => {
             let content = json_fields(&api::RetryScheduled {
@@ -130,32 +129,23 @@ pub(crate) fn message(
             return source.payment(state, total_minor, tax_minor).map(Some);
         }
         EventKind::PaymentRefunded { number, minor, refunded_minor, tax_minor } => {
-            return source
-                .money_returned("payment.refunded", |stepped| api::PaymentStepped {
-                    amount_minor: minor,
-                    tax_minor,
-                    refund: Some(number),
-                    refunded_minor: Some(refunded_minor),
-                    ..stepped
-                })
-                .map(Some);
+            return source.money_returned("payment.refunded", |stepped| api::PaymentStepped {
+                amount_minor: minor,
+                tax_minor,
+                refund: Some(number),
+                refunded_minor: Some(refunded_minor),
+                ..stepped
+            });
         }
         EventKind::PaymentCorrected { refunded_minor, disputed_minor, tax_minor } => {
-            return source
-                .money_returned("payment.corrected", |stepped| api::PaymentStepped {
-                    refunded_minor: Some(refunded_minor),
-                    disputed_minor: Some(disputed_minor),
-                    tax_minor,
-                    ..stepped
-                })
-                .map(Some);
+            return source.money_returned("payment.corrected", |stepped| api::PaymentStepped {
+                refunded_minor: Some(refunded_minor),
+                disputed_minor: Some(disputed_minor),
+                tax_minor,
+                ..stepped
+            });
         }
-        EventKind::Erased => {
-            let rider_id = if let Key::Rider(id) = subject { Some(id) } else { None };
-            let driver_id = if let Key::Driver(id) = subject { Some(id) } else { None };
-            let content = json_fields(&api::PersonErased { rider_id, driver_id });
-            return Ok(Some(Message::new("person.erased", None, content)));
-        }
+        EventKind::Erased => return Ok(Some(erased(subject))),
         EventKind::BookingReplaced { by: replaced_by } => {
             let content = json_fields(&api::BookingReplaced { replaced_by });
             (source.booking()?, "booking.replaced", content)
@@ -164,9 +154,8 @@ pub(crate) fn message(
             return source.rating(trip, by_driver, stars);
         }
         EventKind::DutyChanged { is_on_duty: on_duty, city } => {
-            return source.about_driver("driver.duty_changed", city, |driver_id| {
-                api::DutyChanged { driver_id, on_duty }
-            });
+            let content = |driver_id| api::DutyChanged { driver_id, on_duty };
+            return source.about_driver("driver.duty_changed", city, content);
         }
         EventKind::DriverAdjusted { adjustment, trip, city } => {
             return source
@@ -192,6 +181,12 @@ pub(crate) fn message(
         | EventKind::SafetyCheck { .. } => return Ok(None),
     };
     Ok(Some(Message::new(topic, Some(&booking), content)))
+}
+
+fn erased(subject: Key) -> Message {
+    let rider_id = if let Key::Rider(id) = subject { Some(id) } else { None };
+    let driver_id = if let Key::Driver(id) = subject { Some(id) } else { None };
+    Message::new("person.erased", None, json_fields(&api::PersonErased { rider_id, driver_id }))
 }
 
 /// An event, and how to read the records that it is about.
@@ -384,11 +379,11 @@ impl Source<'_> {
         &self,
         topic: &'static str,
         complete: impl FnOnce(api::PaymentStepped) -> api::PaymentStepped,
-    ) -> Result<Message, ConversionError> {
+    ) -> Result<Option<Message>, ConversionError> {
         let refunds: Refunds = self.find(self.subject)?;
         let payment: Payment = self.find(Key::Payment(refunds.payment))?;
         let content = json_fields(&complete(payment_stepped(&payment)));
-        Ok(Message::new(topic, self.booking_of_payment(&payment)?.as_ref(), content))
+        Ok(Some(Message::new(topic, self.booking_of_payment(&payment)?.as_ref(), content)))
     }
 }
 

@@ -332,8 +332,14 @@ impl Redemption<'_> {
             locale: self.language.clone(),
             ..Profile::default()
         };
-        self.submit(Command::RegisterRider { rider: new, external_id: None, name, profile })
-            .await?;
+        self.submit(Command::RegisterRider {
+            rider: new,
+            brought: None,
+            external_id: None,
+            name,
+            profile,
+        })
+        .await?;
         Ok(new)
     }
 

@@ -69,7 +69,8 @@ pub(crate) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), 
         | api::AdjustmentKind::Raise
         | api::AdjustmentKind::LateRide
         | api::AdjustmentKind::CashKept
-        | api::AdjustmentKind::Reversal => {
+        | api::AdjustmentKind::Reversal
+        | api::AdjustmentKind::Sponsor => {
             return Err(Problem::bad_request("kind", "is one that only the cluster posts"));
         }
     };

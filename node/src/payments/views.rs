@@ -130,6 +130,7 @@ pub(crate) fn adjustment(reader: Reader, past: PastAdjustment) -> api::Adjustmen
             AdjustmentKind::LateRide => api::AdjustmentKind::LateRide,
             AdjustmentKind::CashKept => api::AdjustmentKind::CashKept,
             AdjustmentKind::Reversal => api::AdjustmentKind::Reversal,
+            AdjustmentKind::Sponsor => api::AdjustmentKind::Sponsor,
         },
         amount_minor: adjustment.minor,
         currency: adjustment.currency.to_string(),

@@ -1,6 +1,7 @@
 //! Riders and drivers: registration, details, verification, bans, ratings, notes and erasure.
 
 mod avoided;
+pub(crate) mod brought;
 pub(crate) mod eligibility;
 pub(crate) mod erasure;
 mod notes;

@@ -6,7 +6,7 @@ use crate::http::stale::{self, Freshness};
 use crate::http::{openapi, versions};
 use crate::logins::{calling_code, check_phone_change, publish_phone_change};
 use crate::people::validate::{self, NewPerson};
-use crate::people::views;
+use crate::people::{brought, views};
 use crate::regions::redirect;
 use crate::scan::unread;
 use api::{
@@ -50,6 +50,7 @@ pub(crate) async fn register_rider(
     sent.exclude_from_digest("pin");
     app.disk_reserve.check()?;
     let idempotency = call.idempotency(&sent);
+    let (rating, card) = (sent.value.rating, sent.value.card.take());
     let NewPerson { external_id, name, profile } = validate::rider(sent.value)?;
     let home = registration_scope(&app, &call)?;
     let rider = match &external_id {
@@ -57,7 +58,14 @@ pub(crate) async fn register_rider(
         None => RiderId::from_raw(home.place(fresh_id(&app, &call, idempotency)?)),
     };
     call.identity().require_rider_access(rider)?;
-    let command = Command::RegisterRider { rider, external_id, name, profile };
+    let mut brought = None;
+    if rating.is_some() || card.is_some() {
+        let brought = brought.insert(brought::with_rating(&app, rating)?);
+        if let Some(card) = card {
+            brought.card = Some(brought::confirm_card(&app, rider, card).await?);
+        }
+    }
+    let command = Command::RegisterRider { rider, external_id, name, profile, brought };
     call.respond(
         StatusCode::CREATED,
         app.router.submit(command, idempotency, call.context()).await,
@@ -97,7 +105,7 @@ fn id_of(key: u64) -> u64 {
 }
 
 /// Refuses a city that does not exist in the tenant of a driver.
-fn check_city_exists(app: &App, driver: DriverId, city: CityId) -> Result<(), Problem> {
+pub(crate) fn check_city_exists(app: &App, driver: DriverId, city: CityId) -> Result<(), Problem> {
     app.documents.ready()?;
     if app.documents.current().policy.load().cities().has(app.tenancy.scope_of(driver.slot()), city)
     {
@@ -293,6 +301,7 @@ pub(crate) async fn register_driver(
     let idempotency = call.idempotency(&sent);
     let city = CityId(sent.value.city_id);
     let kyc_verified = sent.value.kyc_verified;
+    let brought = sent.value.rating.map(|it| brought::with_rating(&app, Some(it))).transpose()?;
     let (NewPerson { external_id, name, profile }, mut vehicle) =
         validate::driver(&app, sent.value)?;
     if call.identity().party().is_some() {
@@ -312,7 +321,7 @@ pub(crate) async fn register_driver(
         kyc = Some(Kyc { until, by: call.author().to_owned() });
     }
     let command =
-        Command::RegisterDriver { driver, external_id, name, city, vehicle, kyc, profile };
+        Command::RegisterDriver { driver, external_id, name, city, vehicle, kyc, profile, brought };
     call.respond(
         StatusCode::CREATED,
         app.router.submit(command, idempotency, call.context()).await,

@@ -24,7 +24,7 @@ pub(crate) struct NewPerson {
 
 /// Checks a new rider.
 pub(crate) fn rider(new: api::NewRider) -> Result<NewPerson, Problem> {
-    let api::NewRider { name, external_id, phone, pin, locale, quiet_ride, account } = new;
+    let api::NewRider { name, external_id, phone, pin, locale, quiet_ride, account, .. } = new;
     let profile = Profile {
         phone: phone.check("phone")?,
         pin: pin.check("pin")?,

@@ -201,7 +201,8 @@ mod tests {
                 self.reads.fetch_add(1, Ordering::Relaxed);
                 async move {
                     sleep(Duration::from_millis(takes_ms)).await;
-                    let table = SurgeTable { city: CityId(1), minute, rows: Vec::new() };
+                    let table =
+                        SurgeTable { city: CityId(1), minute, rows: Vec::new(), unserved: None };
                     if succeeds { Ok(vec![table]) } else { Err(Refusal::from(Code::Retry)) }
                 }
             };

@@ -45,6 +45,7 @@ fn routes() -> Routes {
         notifications::routes(),
         payments::routes(),
         people::routes(),
+        crate::imports::routes(),
         positions::routes(),
         pricing::routes(),
         regions::routes(),

@@ -197,6 +197,9 @@ impl Provider for FakeProvider {
             last4: text("4242"),
         })))
     }
+    fn find_card(&self, _: RiderId, _: String, _: String) -> ProviderFuture<'_, Option<Card>> {
+        now(Ok(None))
+    }
     fn statement(&self, _: StatementQuery) -> ProviderFuture<'_, StatementPage> {
         now(Ok(StatementPage::default()))
     }

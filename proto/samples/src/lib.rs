@@ -132,6 +132,7 @@ pub fn quote() -> Quote {
         is_accepted: true,
         fixed_is_minimum: false,
         original: None,
+        sponsor: None,
     }
 }
 
@@ -160,6 +161,7 @@ pub fn terms() -> Terms {
         preassigned: None,
         schedule: None,
         variants: [].into(),
+        voucher: None,
     }
 }
 
@@ -192,6 +194,9 @@ pub fn rider(id: RiderId, name: &str) -> Rider {
         beside: Vec::new(),
         wallet: Wallet::default(),
         history_start: None,
+        used_vouchers: None,
+        avoided: None,
+        opened_in: None,
     }
 }
 
@@ -302,13 +307,22 @@ pub fn trip(offer: &Offer) -> Trip {
 /// Returns the command that registers a rider with the id, the names and the profile of a record.
 pub fn register_rider(rider: Rider) -> Command {
     let Rider { id, external_id, name, profile, .. } = rider;
-    Command::RegisterRider { rider: id, external_id, name, profile }
+    Command::RegisterRider { rider: id, external_id, name, profile, brought: None }
 }
 
 /// Returns the command that registers a driver with the details of a record. They begin off duty.
 pub fn register_driver(driver: Driver) -> Command {
     let Driver { id, external_id, name, city, vehicle, kyc, profile, .. } = driver;
-    Command::RegisterDriver { driver: id, external_id, name, city, vehicle, kyc, profile }
+    Command::RegisterDriver {
+        driver: id,
+        brought: None,
+        external_id,
+        name,
+        city,
+        vehicle,
+        kyc,
+        profile,
+    }
 }
 
 /// Returns the commands that register both parties of a ride, and put the driver on duty.
@@ -446,6 +460,7 @@ pub fn payment() -> Payment {
         billed_in: None,
         fee_intent: None,
         is_cash_kept: None,
+        sponsor: None,
     }
 }
 

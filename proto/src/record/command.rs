@@ -22,7 +22,7 @@ use super::notifications::ContactsChange;
 use super::payments::{
     BalanceChange, Card, CashReceiver, Charge, Debit, Earning, Refunds, Returned, Signature,
 };
-use super::people::party::{Party, Tombstone};
+use super::people::party::{Brought, Party, Tombstone};
 use super::phone_backup::RideCopy;
 use super::pricing::fare::{Breakdown, Currency, Fare};
 use super::pricing::surge::SurgeTable;
@@ -112,6 +112,8 @@ commands! {
         name: String,
         /// The rider's phone number and code.
         profile: Profile,
+        /// Needs feature level 4.
+        brought: Option<Box<Brought>>,
     } => Key::Rider(*rider);
     /// Creates a booking, unless the rider has too many.
     CreateBooking {
@@ -213,6 +215,8 @@ commands! {
         kyc: Option<Kyc>,
         /// The driver's phone number and code.
         profile: Profile,
+        /// Needs feature level 4.
+        brought: Option<Box<Brought>>,
     } => Key::Driver(*driver);
     /// Sets the driver on or off duty. Going off duty declines a pending offer; during a trip it is
     /// refused.
@@ -746,6 +750,15 @@ commands! {
         entry: Avoided,
         is_avoided: bool,
     } => Key::Rider(*rider);
+    /// Posts what a person had in another system. It counts once for each currency, and only while
+    /// they have no balance in it. The outcome is their record. Needs feature level 4.
+    OpenBalance {
+        party: Party,
+        currency: Currency,
+        /// What the firm owes them.
+        minor: i64,
+        signature: Signature,
+    } => Key::of_party(*party);
 }
 
 impl Command {

@@ -229,6 +229,8 @@ impl QuoteArgs {
             delivery: None,
             by_staff: false,
             with_route: false,
+            sponsor: None,
+            sponsor_key: None,
         }
     }
 }

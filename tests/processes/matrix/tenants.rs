@@ -109,6 +109,9 @@ fn listings(Ride { rider: ada, driver: dee, trip, .. }: &Ride) -> Vec<(String, V
         format!("riders/{}?stale_ok=true", ada.replacen('r', "%72", 1)),
         format!("trips/{trip}?stale_ok=true"),
         "events?wait_s=0&max=1000".to_owned(),
+        "riders".to_owned(),
+        "exports?of=riders".to_owned(),
+        "exports?of=drivers".to_owned(),
         "city?city_id=1".to_owned(),
     ]);
     let reads = reads.map(|path| (format!("GET /v1/{path}"), Value::Null));

@@ -222,6 +222,7 @@ fn a_quote_holds_for_its_rider_ride_and_time() {
         surge_bp: ONE_BP,
         discount_bp: 0,
         until: WallMs(1_000),
+        sponsor: None,
     };
     let rider = RiderId::from_raw(7);
     let requirements = quote.requirements;

@@ -188,7 +188,9 @@ fn parse(
             };
             let city = proto::record::CityId(city.parse().unwrap());
             let minute = minute.parse().unwrap();
-            Command::SetSurge { surge_table: SurgeTable { city, minute, rows: vec![row] } }
+            Command::SetSurge {
+                surge_table: SurgeTable { city, minute, rows: vec![row], unserved: None },
+            }
         }
         ["hold", id] => Command::Hold { offer: held(id) },
         ["hold-next", id] => {

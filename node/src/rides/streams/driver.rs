@@ -409,6 +409,9 @@ None => FollowTarget::Booking { booking, trip },
             | EventKind::DriverOverdue
             | EventKind::ObjectionRejected
             | EventKind::SupplyCounted
+            | EventKind::DutyChanged { .. }
+            | EventKind::DriverAdjusted { .. }
+            | EventKind::Rated { .. }
             | EventKind::TrailExtended { .. }
             | EventKind::BookingCreated
             | EventKind::OfferMade { .. }

@@ -304,6 +304,9 @@ fn log_event_view(
         | EventKind::DriverOverdue
         | EventKind::ObjectionRejected
         | EventKind::SupplyCounted
+        | EventKind::DutyChanged { .. }
+        | EventKind::DriverAdjusted { .. }
+        | EventKind::Rated { .. }
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)
         | EventKind::OfferEnded { .. }
@@ -356,6 +359,9 @@ const fn name(what: &EventKind) -> Option<EventName> {
         | EventKind::DriverOverdue
         | EventKind::ObjectionRejected
         | EventKind::SupplyCounted
+        | EventKind::DutyChanged { .. }
+        | EventKind::DriverAdjusted { .. }
+        | EventKind::Rated { .. }
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)
         | EventKind::OfferPut { .. }

@@ -236,7 +236,8 @@ impl History {
         let City { node, dee, .. } = city;
         // The third table moves the first one to the history.
         for minute in (START_MS / MINUTE_MS..).take(3) {
-            let surge_table = SurgeTable { city: CityId(1), minute, rows: Vec::new() };
+            let surge_table =
+                SurgeTable { city: CityId(1), minute, rows: Vec::new(), unserved: None };
             let command = system(Command::SetSurge { surge_table });
             node.inner.ledger().propose(GROUP, command).await.unwrap();
         }

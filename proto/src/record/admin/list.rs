@@ -3,8 +3,11 @@
 
 use super::desk::DeskJob;
 use crate::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
+use crate::record::notifications::Private;
 use crate::record::payments::{Hold, Payment};
-use crate::record::{BookingState, CityId, DriverStatus, Place, TripState, VehicleType};
+use crate::record::{
+    BookingState, CityId, Driver, DriverStatus, Place, Rider, TripState, VehicleType,
+};
 use crate::slot::Slot;
 use crate::tenant::Scope;
 use crate::units::WallMs;
@@ -53,6 +56,10 @@ pub enum ListKind {
     Promised(DriverId),
     /// Drivers with this call sign, in upper or lower case.
     CallSign(String),
+    /// The whole records of riders. Needs feature level 4.
+    WholeRiders,
+    /// The whole records of drivers. Needs feature level 4.
+    WholeDrivers(Vec<DriverStatus>),
 }
 
 /// Which records of a partition to list.
@@ -83,6 +90,7 @@ pub struct ListPage {
 }
 
 /// A row of a list.
+#[expect(clippy::large_enum_variant, reason = "a page has rows of only one kind")]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ListRow {
     Booking(BookingRow),
@@ -92,6 +100,10 @@ pub enum ListRow {
     Holds(HoldsRow),
     /// An unpaid payment.
     Payment(Payment),
+    /// A rider, with their mail address. Needs feature level 4.
+    WholeRider(Box<Rider>, Option<Private>),
+    /// A driver, with their mail address. Needs feature level 4.
+    WholeDriver(Box<Driver>, Option<Private>),
 }
 
 /// The held earnings of one driver in a list.

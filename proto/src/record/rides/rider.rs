@@ -3,6 +3,7 @@
 use crate::ids::{BookingId, DriverId, RiderId, TripId};
 use crate::record::payments::{AllowanceUsed, Card, Earning, Unpaid};
 use crate::record::people::party::{Ban, Profile, Rating};
+use crate::record::pricing::fare::Currency;
 use crate::record::pricing::sponsor::Voucher;
 use crate::record::wallet::Wallet;
 use crate::units::WallMs;
@@ -61,6 +62,9 @@ pub struct Rider {
     /// The drivers who get none of the rider's bookings, oldest first. `None` if there are none.
     /// Needs feature level 4.
     pub avoided: Option<Vec<Avoided>>,
+    /// The currencies in which the wallet has had its opening balance. `None` unless the rider came
+    /// from another system. Needs feature level 4.
+    pub opened_in: Option<Vec<Currency>>,
 }
 
 /// When somebody opened a caller's record with nothing but its phone. They may not be the caller,
