@@ -55,7 +55,7 @@ pub(super) async fn run(city: &City) {
     let body = json!({ "name": name, "external_id": name });
     let rider: RiderId = id(&city.register(&mut phone, "/v1/riders", body).await, "rider_id");
     phone.sign_in(Party::Rider(rider.to_string()));
-    let wish = json!({ "driver_id": avoided.driver.to_string() });
+    let wish = json!({ "driver_id": avoided.driver.to_string(), "avoid": true });
     let path = format!("/v1/riders/{rider}/avoided-drivers");
     expect_success("avoiding a driver", phone.post(&path, wish).await);
 
