@@ -99,8 +99,8 @@ struct Tally {
     new: usize,
     existing: usize,
     problems: usize,
-    /// The line of each row, by the hash of its key.
-    lines: BTreeMap<u64, u64>,
+    /// The line of each row and whether it is new, by the hash of its key.
+    lines: BTreeMap<u64, (u64, bool)>,
 }
 
 /// Runs the command and prints its result.
@@ -110,7 +110,8 @@ pub(crate) async fn run(args: ImportArgs) -> ExitCode {
 
 async fn import(args: &ImportArgs) -> Result<String, ImportError> {
     let session = RetryingClient::new(&args.target)?;
-    let Tally { new, existing, problems, .. } = pass(args, &session, true).await?;
+    let checked = pass(args, &session, None).await?;
+    let Tally { new, existing, problems, .. } = checked;
     if problems > 0 {
         return Err(ImportError::BadFile(problems));
     }
@@ -122,17 +123,19 @@ async fn import(args: &ImportArgs) -> Result<String, ImportError> {
             "The file is good: {new} new, {existing} there already. Nothing was changed."
         ));
     }
-    let Tally { new, existing, problems, .. } = pass(args, &session, false).await?;
+    let Tally { new, existing, problems, .. } = pass(args, &session, Some(&checked)).await?;
     let summary = format!("{new} imported, {existing} there already");
     if problems > 0 { Err(ImportError::Incomplete(summary)) } else { Ok(summary) }
 }
 
-/// Sends all rows of the file, and prints their problems as they are found.
+/// Sends all rows of the file, and prints their problems as they are found. Only checks them, unless
+/// they were `checked` before.
 async fn pass(
     args: &ImportArgs,
     session: &RetryingClient<'_>,
-    check: bool,
+    checked: Option<&Tally>,
 ) -> Result<Tally, ImportError> {
+    let check = checked.is_none();
     let file = File::open(&args.file).map_err(TableError::from)?;
     let style = ProgressStyle::with_template("{msg} {wide_bar} {percent} %").expect("it is valid");
     let bar = ProgressBar::new(file.metadata().map_err(TableError::from)?.len()).with_style(style);
@@ -147,6 +150,10 @@ async fn pass(
         let mut result: ImportResult =
             session.request(Method::POST, "/v1/imports", complete).await?;
         result.problems.extend(problems.concat());
+        if let Some(checked) = checked {
+            // A request that was repeated finds the records of its first try.
+            result.rows.iter_mut().for_each(|row| row.is_new |= checked.was_new(&row.key));
+        }
         if args.invite && !check {
             invite(session, &mut result).await;
         }
@@ -156,7 +163,7 @@ async fn pass(
     let mut tally = Tally::default();
     while let Some(result) = results.next().await {
         for line in tally.add(result?, check) {
-            bar.suspend(|| eprintln!("{line}"));
+            bar.suspend(|| print::print_message(format_args!("{line}")));
         }
     }
     bar.finish_and_clear();
@@ -164,6 +171,10 @@ async fn pass(
 }
 
 impl Tally {
+    fn was_new(&self, key: &str) -> bool {
+        self.lines.get(&frozen_hash(key.as_bytes())).is_some_and(|(_, is_new)| *is_new)
+    }
+
     /// Counts the rows of a result, and returns what the user must read about them.
     fn add(
         &mut self,
@@ -178,7 +189,8 @@ impl Tally {
                 let columns = row.differs_in.join(", ");
                 notes.push(format!("line {line}: {} exists, and keeps its own {columns}", row.key));
             }
-            if check && let Some(first) = self.lines.insert(frozen_hash(row.key.as_bytes()), line) {
+            let hash = frozen_hash(row.key.as_bytes());
+            if check && let Some((first, _)) = self.lines.insert(hash, (line, row.is_new)) {
                 let problem = format!(
                     "is the same as line {first}; remove it, or give it another id or reference"
                 );

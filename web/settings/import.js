@@ -35,9 +35,10 @@ const KINDS = {
  * @param {Upload} upload
  * @param {boolean} check
  * @param {HTMLElement} status
- * @param {ImportResult} all gets the results as they come, so that it is right after a failure too
  */
-async function send({ of, rows, signal }, check, status, all) {
+async function send({ of, rows, signal }, check, status) {
+    /** @type {ImportResult} */
+    const all = { rows: [], problems: [] };
     for (let done = 0; done < rows.length; done += BATCH_ROWS) {
         status.textContent = `${check ? 'Checking' : 'Importing'}: ${number(done)} of ${number(rows.length)}`;
         const body = { of, check, rows: rows.slice(done, done + BATCH_ROWS) };
@@ -49,6 +50,7 @@ async function send({ of, rows, signal }, check, status, all) {
         all.rows.push(...result.rows);
         all.problems.push(...result.problems);
     }
+    return all;
 }
 
 /** Returns a problem for each row that names the record of an earlier one. @param {ImportedRow[]} rows */
@@ -99,8 +101,7 @@ function preview(rows, checked) {
 class Steps {
     element = h('div', { class: 'stack' });
     #status = h('p', { role: 'status' });
-    /** What the import has done so far, in all attempts. @type {ImportResult} */
-    #done = { rows: [], problems: [] };
+    
 
     /**
      * Runs a step, and shows what it returns. A step that has failed can be repeated.
@@ -128,10 +129,8 @@ class Steps {
     async #check(of, file, signal) {
         const read = await request('POST', url('/v1/imports/table', { of }), { file, signal });
         const upload = { of, rows: read.rows, signal };
-        /** @type {ImportResult} */
-        const checked = { rows: [], problems: [...read.problems] };
-        await send(upload, true, this.#status, checked);
-        const problems = [...checked.problems, ...duplicates(checked.rows)];
+        const checked = await send(upload, true, this.#status);
+        const problems = [...read.problems, ...checked.problems, ...duplicates(checked.rows)];
         const unknown =
             read.unknown_columns.length > 0 &&
             notice(
@@ -143,30 +142,30 @@ class Steps {
             const advice = 'Nothing was imported. Correct the file, and choose it again.';
             return [notice(title, advice), unknown, await problemList(problems)];
         }
-        const fresh = checked.rows.filter(({ is_new }) => is_new).length;
-        const existing = checked.rows.length - fresh;
+        const existing = new Set(checked.rows.filter(({ is_new }) => !is_new).map(({ key }) => key));
+        const fresh = checked.rows.length - existing.size;
         return [
-            h('p', `${file.name} is good: ${number(fresh)} new, ${number(existing)} there already.`),
+            h('p', `${file.name} is good: ${number(fresh)} new, ${number(existing.size)} there already.`),
             unknown,
             // A row that exists may still lack its balance, if an import was interrupted.
             read.rows.length > 0 &&
-                this.#button(`Import ${some(read.rows.length, KINDS[of][0])}`, () => this.#import(upload)),
+                this.#button(`Import ${some(read.rows.length, KINDS[of][0])}`, () => this.#import(upload, existing)),
             await preview(read.rows, checked.rows),
         ];
     }
 
-    /** @param {Upload} upload */
-    async #import(upload) {
-        this.#done.problems = [];
-        await send(upload, false, this.#status, this.#done);
-        const fresh = this.#done.rows.filter(({ is_new }) => is_new);
-        const kept = this.#done.rows
+    /** @param {Upload} upload @param {Set<string>} existing the keys of the rows that were there before */
+    async #import(upload, existing) {
+        const done = await send(upload, false, this.#status);
+        // `is_new` is false in a request that was repeated.
+        const fresh = done.rows.filter(({ key }) => !existing.has(key));
+        const kept = done.rows
             .filter(({ differs_in }) => differs_in?.length)
             .map(({ line, differs_in }) => ({
                 line,
                 problem: `exists, and keeps its own ${differs_in?.join(', ')}`,
             }));
-        const remarks = [...this.#done.problems, ...kept];
+        const remarks = [...done.problems, ...kept];
         const invite = `Invite ${some(fresh.length, 'new driver')} by SMS`;
         return [
             h('p', h('strong', `Imported: ${some(fresh.length, KINDS[upload.of][0])}.`), ' No SMS was sent.'),

@@ -428,7 +428,8 @@ impl Processor {
     ) -> Result<Progress, Refusal> {
         let PayAgain { rider, idempotency, return_url, card, .. } = request;
         let payment = self.store.payment(self.id).await?;
-        if payment.payer != rider {
+        // A rider must not accept a bill in their sponsor's name.
+        if payment.payer != rider || payment.id.is_sponsors() {
             return Err(Code::Unauthorized.into());
         }
         state.return_url = return_url;

@@ -2,6 +2,7 @@
 //! shows. A page begins at an id and ends at one. So a record that stays for the whole time is in
 //! exactly one page, whatever else comes or goes.
 
+use crate::people::avoided;
 use crate::rides::booking::promise;
 use proto::codec::{self, CodecError};
 use proto::record::admin::desk::DeskJob;
@@ -165,6 +166,9 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
             return Ok(None);
         }
         let rider: Option<Rider> = self.read(Key::Rider(booking.rider))?;
+        if rider.iter().flat_map(avoided::drivers).any(|driver| promised_to == Some(driver)) {
+            return Ok(None);
+        }
         let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
         let job = (phase == BookingPhase::Scheduled).then(|| DeskJob {
             booking: booking.clone(),

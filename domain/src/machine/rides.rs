@@ -3,7 +3,7 @@
 
 use super::{Effects, Machine};
 use crate::people::profile;
-use crate::pricing::collect::Action;
+use crate::pricing::collect::{self, Action};
 use crate::pricing::{fare, sponsor, unseen};
 use crate::replay::Rules;
 use crate::rides::booking::promise;
@@ -16,7 +16,7 @@ use proto::record::command::{
     BookingChanges, CarLocation, Entity, Outcome, RiderChanges, TripRules, TripStep,
 };
 use proto::record::events::event::EventKind;
-use proto::record::payments::{Method, PaymentState, PaymentTerms};
+use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::party::Party;
 use proto::record::rides::booking::BookingDraft;
 use proto::record::rides::trail::{LivePosition, TrailPiece};
@@ -433,7 +433,7 @@ impl Machine {
             self.open_payment(at, &trip, action, effects);
         }
         if ended {
-            self.open_sponsors_payment(at, &trip, PaymentState::Paid, effects);
+            self.open_sponsors_payment(at, &trip, collect::state_of_share(&trip), effects);
         }
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
         if !ended && !is_rerouted && !self.bookings.get(&trip.booking).is_some_and(has_pending) {

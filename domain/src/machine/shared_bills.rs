@@ -130,9 +130,11 @@ impl Machine {
         effects: &mut Effects,
     ) {
         if payment.id.is_sponsors() {
-            // It has waited, so it is not in the books yet.
-            let payment = Payment { billed_in, ..payment.clone() };
-            self.end_wait_for_region(at, payment, PaymentState::WrittenOff, effects);
+            // It has waited or was waived, so it is not in the books.
+            if !payment.state.is_settled() {
+                let payment = Payment { billed_in, ..payment.clone() };
+                self.end_wait_for_region(at, payment, PaymentState::WrittenOff, effects);
+            }
             return;
         }
         let is_paid = payment.state == PaymentState::Paid;

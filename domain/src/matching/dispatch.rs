@@ -398,7 +398,7 @@ impl Dispatch {
             return self.schedule_wake_up(out);
         }
         self.review_promise(now);
-        let is_over = now >= self.expires_at() || self.asked.drivers().len() >= OFFERS_MAX;
+        let is_over = now >= self.expires_at() || self.asked.count() >= OFFERS_MAX;
         if is_over && self.in_flight.used_slots() == 0 && self.in_flight.has_no_offers() {
             self.phase = Phase::Expiring;
             out.push(Effect::Expire);
@@ -463,8 +463,7 @@ impl Dispatch {
     /// Returns how many more drivers may be claimed now.
     fn claim_capacity(&self) -> usize {
         let at_once = usize::from(self.policy.max_offers_per_attempt);
-        let left = OFFERS_MAX
-            .saturating_sub(self.asked.drivers().len() + self.in_flight.possible_offers());
+        let left = OFFERS_MAX.saturating_sub(self.asked.count() + self.in_flight.possible_offers());
         at_once.saturating_sub(self.in_flight.used_slots()).min(left)
     }
 

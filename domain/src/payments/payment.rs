@@ -63,11 +63,6 @@ pub fn is_charged(trip: &Trip) -> bool {
     !matches!(trip.collection, Collection::External | Collection::CASH_DUE) && total_minor(trip) > 0
 }
 
-/// Returns true if the trip has a payment of its sponsor.
-pub fn is_sponsored(trip: &Trip) -> bool {
-    trip.bill.is_some_and(|bill| bill.sponsored().is_some())
-}
-
 /// Returns true if the driver must still report whether the rider has paid in cash.
 pub fn awaits_cash(trip: &Trip) -> bool {
     trip.collection == Collection::CASH_DUE && total_minor(trip) > 0

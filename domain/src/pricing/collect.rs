@@ -20,7 +20,7 @@
 
 use crate::pricing::{fare, sponsor};
 use proto::WallMs;
-use proto::record::payments::AllowanceUsed;
+use proto::record::payments::{AllowanceUsed, PaymentState, Wait};
 use proto::record::pricing::fare::{Bill, Currency, ReviewReason, Tariff};
 use proto::record::{Rider, Trip};
 
@@ -61,6 +61,17 @@ pub fn decide(trip: &Trip, bill: Bill, left_minor: u64) -> Decision {
         }
     };
     Decision { action: Action::ReferToOffice, review, allowance_minor: 0 }
+}
+
+/// Applies rule 1 to the sponsor's share of an ended trip. A sponsor has no app in which to accept a
+/// bill, and its rider may be the driver's friend, so the office decides about any other.
+pub(crate) fn state_of_share(trip: &Trip) -> PaymentState {
+    match trip.bill.map(|bill| compare_with_quote(trip, bill).0) {
+        Some(Action::ChargeNow) | None => PaymentState::Paid,
+        Some(Action::ChargeAfterNotice | Action::ReferToOffice) => {
+            PaymentState::Waiting(Wait::Office)
+        }
+    }
 }
 
 /// Applies rules 1 to 3.

@@ -11,6 +11,7 @@ use crate::people::validate::{self, NewPerson};
 use crate::people::{brought, views};
 use api::input::{Check as _, Mail};
 use api::{BroughtCard, BroughtRating, Cells, ImportedRow, RowsOf};
+use domain::people::search::PersonMatcher;
 use domain::rides::{driver, rider};
 use http_server::problem::Problem;
 use jiff::tz::TimeZone;
@@ -19,11 +20,13 @@ use proto::record::command::Command;
 use proto::record::notifications::Private;
 use proto::record::payments::Signature;
 use proto::record::people::party::{Brought, Party, Rating};
+use proto::record::people::search::{FoundPerson, SearchText};
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::driver::Kyc;
 use proto::record::{Ban, BanReason, CityId, Driver, Key, Profile, Rider, VehicleType};
-use proto::rpc::{GetDriver, GetRider, Submit};
+use proto::rpc::{Context, GetDriver, GetRider, Submit};
 use proto::{DriverId, RiderId, Scope};
+use std::mem::discriminant;
 
 /// What an existing record is not compared in. Its id is the row's, and the others cost a lookup.
 const UNCOMPARED: [&str; 4] = ["id", "email", "card_customer", "card_payment_method"];
@@ -36,6 +39,11 @@ pub(super) struct Person {
     balances: Balances,
     /// What an export would have.
     cells: Cells,
+}
+
+/// Returns true if an id is one of Hansom, and not of another system.
+fn is_own_id(text: &str) -> bool {
+    text.starts_with("rdr_") || text.starts_with("drv_")
 }
 
 /// Returns the number of the id that a row names, in the columns of its id and its `external_id`.
@@ -66,7 +74,7 @@ pub(super) fn named_id(
             format!("does not belong to this {external_column}"),
         )),
         Some(id) => Ok(Some(id)),
-        None if ["rdr_", "drv_"].iter().any(|prefix| text.starts_with(prefix)) => {
+        None if is_own_id(text) => {
             Err(Problem::bad_request(id_column, format!("'{text}' is not the id of such a person")))
         }
         None => Ok(external
@@ -262,6 +270,30 @@ impl Import<'_> {
         }
     }
 
+    /// Refuses a new person who seems to have come in another way, such as by a form. The operator
+    /// must decide that, because anybody could take a name and a number to get their balance.
+    async fn check_not_registered(&self, new: Party, row: Reading<'_>) -> Result<(), Problem> {
+        let is_certain = row.text("external_id").is_some() || row.text("id").is_some_and(is_own_id);
+        let number = row
+            .text("phone")
+            .filter(|it| PersonMatcher::new(&SearchText((*it).to_owned())).is_number());
+        let Some(number) = number.filter(|_| !is_certain) else { return Ok(()) };
+        let (found, is_partial) =
+            self.app.find_people(Context { scope: self.home, ..self.context }, number).await?;
+        if is_partial {
+            return Err(Refusal::from(Code::Retry).into());
+        }
+        let name = row.text("name").unwrap_or_default().to_lowercase();
+        let is_same = |it: &&FoundPerson| {
+            discriminant(&it.person) == discriminant(&new) && it.name.to_lowercase() == name
+        };
+        found.people.iter().find(is_same).map_or(Ok(()), |FoundPerson { person, .. }| {
+            let why =
+                format!("{person} has this name and number; write that id here, or remove the row");
+            Err(Problem::bad_request("id", why))
+        })
+    }
+
     async fn submit(&self, command: Command) -> Result<(), Refusal> {
         let request = Submit { command: Box::new(command), idempotency: None };
         self.app.router.send(request, self.context).await.result.map(drop)
@@ -286,6 +318,9 @@ impl Import<'_> {
                 "id",
                 "belongs to a person with another name and number",
             ));
+        }
+        if known.is_none() && self.is_check {
+            self.check_not_registered(party, Reading(&given.cells)).await?;
         }
         if known.is_none() {
             if let (Some(card), Command::RegisterRider { rider, brought: Some(brought), .. }) =

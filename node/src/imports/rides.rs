@@ -11,14 +11,16 @@ use crate::people::views::names;
 use crate::pricing::sponsors;
 use crate::rides::bookings;
 use api::{Cells, ImportedRow, NewBooking, RowsOf};
-use domain::rides::booking::promise;
+use domain::rides::booking::{promise, schedule};
+use domain::rides::rider;
 use futures_util::future::try_join_all;
 use http_server::problem::Problem;
+use proto::code::Refusal;
 use proto::record::command::{DRIVER_KEY_BIT, Idempotency};
 use proto::record::payments::Method;
 use proto::record::rides::booking::BookingDraft;
 use proto::record::rides::delivery::ProofRule;
-use proto::record::{Booking, Place};
+use proto::record::{Booking, Place, Rider};
 use proto::rpc::{GetBooking, GetRider};
 use proto::{BookingId, Code, RiderId};
 use serde_json::{Map, Value, json};
@@ -89,12 +91,12 @@ impl Import<'_> {
         Ok((RiderId::from_raw(rider.ok_or_else(|| missing("rider_id"))?), new))
     }
 
-    /// Returns the open bookings of a rider.
-    async fn bookings_of(&self, rider: RiderId) -> Result<Vec<Booking>, Problem> {
+    /// Returns a rider with their open bookings. A city's rider for strangers may not exist yet.
+    async fn bookings_of(&self, rider: RiderId) -> Result<(Option<Rider>, Vec<Booking>), Problem> {
         let Self { app, context, .. } = *self;
         let record = match app.router.send(GetRider { rider }, context).await.result {
             Err(refusal) if refusal.code == Code::RiderNotFound && rider.is_street() => {
-                return Ok(Vec::new());
+                return Ok((None, Vec::new()));
             }
             Err(refusal) if refusal.code == Code::RiderNotFound => {
                 return Err(Problem::bad_request(
@@ -106,7 +108,8 @@ impl Import<'_> {
         };
         let read =
             |booking| async move { app.router.send(GetBooking { booking }, context).await.result };
-        Ok(try_join_all(record.bookings().map(read)).await?)
+        let open = try_join_all(record.bookings().map(read)).await?;
+        Ok((Some(record), open))
     }
 
     pub(super) async fn add_ride(
@@ -115,18 +118,19 @@ impl Import<'_> {
         (rider, new): (RiderId, NewBooking),
     ) -> Result<ImportedRow, Problem> {
         let Self { app, call, .. } = *self;
-        let open = self.bookings_of(rider).await?;
+        let (record, open) = self.bookings_of(rider).await?;
         let planned = bookings::plan(app, call, &AppVersion::default(), rider, new).await?;
         let draft = bookings::draft(&planned)?;
         let BookingDraft { details, terms } = draft.clone();
-        let key = identity(&Booking::new(
-            BookingId::from_raw(0),
-            rider,
-            details,
-            terms,
-            app.clock.wall(),
-        ));
+        let (payment, now) = (terms.payment, app.clock.wall());
+        let mut booking = Booking::new(BookingId::from_raw(0), rider, details, terms, now);
+        schedule::wait_or_open(&mut booking, now);
+        let key = identity(&booking);
         let is_new = open.iter().all(|booking| identity(booking) != key);
+        if let Some(record) = record.filter(|_| is_new && self.is_check) {
+            rider::check_admission(&record, &booking, &[], now).map_err(Refusal::from)?;
+            rider::check_money(&record, &booking, payment, now).map_err(Refusal::from)?;
+        }
         if is_new && !self.is_check {
             // The request's own key takes part, or a later import would get today's refusal again.
             let stored_key = (key ^ call.stored_key().unwrap_or(0)) & !DRIVER_KEY_BIT;

@@ -12,7 +12,9 @@ use http_server::extractors::{Id, JsonBody, RequestContext};
 use http_server::problem::Problem;
 use http_server::response::Reply;
 use proto::code::{Code, Refusal};
+use proto::record;
 use proto::record::command::Command;
+use proto::record::payments::Collection;
 use proto::record::pricing::fare::Bill;
 use proto::rpc::GetTrip;
 use proto::{PaymentId, TripId};
@@ -51,13 +53,24 @@ pub(crate) async fn add(
         return Err(Refusal::from(Code::Unauthorized).into());
     }
     redirect::check_receipt_region(&app, &trip)?;
-    let ride = charges::find(&app, call.context(), PaymentId::of(trip.id)).await?;
+    let bill = PaymentId::of(trip.id);
+    let mut ride = charges::find(&app, call.context(), bill).await?.map(|it| it.payment);
+    if ride.is_none() && trip.quote.sponsor.is_some() && trip.collection != Collection::External {
+        // A ride that cost its rider nothing has only the payment of its sponsor.
+        let share = charges::find(&app, call.context(), PaymentId::of_sponsor(trip.id)).await?;
+        ride = share.map(|it| record::Payment {
+            id: bill,
+            collection: trip.collection,
+            sponsor: None,
+            ..it.payment
+        });
+    }
     let (Some(Bill::Ride { fare, .. }), Some(ride)) = (trip.bill, ride) else {
         let why = "the ride is not completed, or has no payment in this cluster";
         return Err(Refusal::new(Code::TipClosed, why).into());
     };
-    redirect::check_billed_here(&app, &ride.payment)?;
-    let command = Command::AddTip { payment: Box::new(ride.payment), fare: Box::new(fare), minor };
+    redirect::check_billed_here(&app, &ride)?;
+    let command = Command::AddTip { payment: Box::new(ride), fare: Box::new(fare), minor };
     let served = app.router.submit(command, call.idempotency(&sent), call.context()).await;
     call.respond(StatusCode::CREATED, served, views::bare_payment)
 }

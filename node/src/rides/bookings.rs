@@ -176,6 +176,10 @@ pub(crate) async fn plan(
     mut new: NewBooking,
 ) -> Result<Planned, Problem> {
     let held = new.quote.take().map_or(Ok(None), |text| app.quotes.open(&text));
+    if held.is_err() {
+        // That refusal is stored in the log, and the previous release does not know its code.
+        app.cluster_info.require_level(Level::FOURTH)?;
+    }
     let sponsor = new.sponsor;
     let mut request = validate::new_booking(new, rider, call, || app.rng.pin())?;
     let is_call = request.details.origin == BookingOrigin::Desk;

@@ -50,6 +50,24 @@ async fn a_repeated_import_doubles_no_person_and_no_balance_and_sends_no_sms() {
 }
 
 #[tokio::test]
+async fn a_check_finds_a_person_who_was_entered_by_hand_and_a_rider_who_cannot_book() {
+    let node = solo("").await;
+    let new = json!({ "name": "Ada Osei", "phone": "+1 410 555 0101" });
+    let ada = node.post("/v1/riders", &new).await.text("rider_id");
+    let file = b"name,phone\nADA OSEI,4105550101\nBo Osei,4105550101\n";
+    let checked = import(&node, "riders", file, true).await;
+    assert_eq!(column(&checked["rows"], "line"), json!([3]));
+    assert!(text(&checked["problems"][0]["problem"]).starts_with(&ada), "{checked}");
+
+    node.put(&format!("/v1/riders/{ada}/ban"), &json!({ "for_s": 600 })).await.ok();
+    let at = api::rfc3339(proto::WallMs(testkit::now_ms() + 86_400_000));
+    let file = format!("rider_id,pickup_at,pickup_lat,pickup_lng\n{ada},{at},40.75,-73.98\n");
+    let checked = import(&node, "rides", file.as_bytes(), true).await;
+    assert!(text(&checked["problems"][0]["problem"]).contains("banned"), "{checked}");
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn the_wards_of_a_town_become_one_border() {
     let node = solo("").await;
     let ward = |n: u32| {

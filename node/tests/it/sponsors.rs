@@ -82,6 +82,30 @@ async fn the_share_of_an_employer_is_a_row_of_their_bill() {
 }
 
 #[tokio::test]
+async fn a_rider_can_tip_after_a_free_ride_but_cannot_accept_its_doubtful_bill() {
+    let wallets = r#"--set=policy.payment_methods=["WALLET"]"#;
+    // With a top speed, a ride that ends at its pickup is unproven.
+    let node = crate::support::solo(wallets).await;
+    let (ada, dee) = (node.rider("ada").await, node.free_driver("dee", TOWN).await);
+    let credit = json!({ "kind": "CREDIT", "amount_minor": 100, "currency": "EUR" });
+    node.with_key("1").post(&format!("/v1/riders/{ada}/wallet"), &credit).await.expect(201);
+    node.book_with(&ada, &merged(booking_body(TOWN), json!({ "sponsor": {} }))).await;
+    let receipt = drive(&node, &dee).await;
+    let share = format!("/v1/payments/{}", text(&receipt["sponsor_payment_id"]));
+    node.as_rider(&ada)
+        .post(&format!("{share}/pay"), &json!({}))
+        .await
+        .problem(403, "UNAUTHORIZED");
+    assert_eq!(node.read(&share).await["status"], "WAITING");
+
+    let tip = format!("/v1/trips/{}/tip", text(&receipt["trip_id"]));
+    let paid =
+        node.as_rider(&ada).post(&tip, &json!({ "amount_minor": 100 })).await.expect(201).json;
+    assert_eq!([&paid["payment_method"], &paid["status"]], ["WALLET", "PAID"]);
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn a_rider_never_gets_an_avoided_driver_and_sees_only_their_own_wishes() {
     let node = firm("").await;
     let (ada, dee) = (node.rider("ada").await, node.free_driver("dee", TOWN).await);

@@ -98,7 +98,12 @@ impl AskedDrivers {
         self.0.get(&driver).map_or(0, |asked| asked.offers)
     }
 
-    pub(super) fn drivers(&self) -> impl ExactSizeIterator<Item = DriverId> {
+    /// Returns the number of drivers who have had an offer.
+    pub(super) fn count(&self) -> usize {
+        self.0.values().filter(|it| it.offers > 0).count()
+    }
+
+    pub(super) fn drivers(&self) -> impl Iterator<Item = DriverId> {
         self.0.keys().copied()
     }
 }

@@ -200,7 +200,16 @@ impl Firm {
     }
 
     pub(super) fn settle(&mut self, minor: u64, extras_minor: u64) -> Outcome {
-        let (payment, extras_minor) = (self.bill(), Some(extras_minor).filter(|it| *it > 0));
+        self.settle_payment(self.bill(), minor, extras_minor)
+    }
+
+    pub(super) fn settle_payment(
+        &mut self,
+        payment: PaymentId,
+        minor: u64,
+        extras_minor: u64,
+    ) -> Outcome {
+        let extras_minor = Some(extras_minor).filter(|it| *it > 0);
         self.completes(Command::SettleBill { payment, minor, intent: None, extras_minor })
     }
 

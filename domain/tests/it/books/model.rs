@@ -153,8 +153,11 @@ impl Run {
             (price.total * i64::from(share_pct) / 100).min(max_minor.unwrap().cast_signed());
         let [rest, share] = price.divide(share / self.step * self.step);
         let holder = if account.is_some() { Holder::Invoice } else { Holder::Firm };
-        let sale = Sale { is_held: false, ..Sale::new(share) };
-        self.sales.insert(PaymentId::of_sponsor(self.firm.trip_id()), (sale, holder));
+        let (payment, minor) = (PaymentId::of_sponsor(self.firm.trip_id()), share.total);
+        if self.firm.payment(payment).state != PaymentState::Paid {
+            self.firm.settle_payment(payment, minor.cast_unsigned(), 0).unwrap();
+        }
+        self.sales.insert(payment, (Sale { is_held: false, ..Sale::new(share) }, holder));
         rest
     }
 

@@ -59,6 +59,15 @@ fn a_sponsor_of_the_whole_ride_pays_its_toll_but_no_fee() {
 }
 
 #[test]
+fn the_share_of_a_doubtful_bill_waits_for_the_office() {
+    let mut firm = sponsored_by(Sponsor { max_minor: None, ..PROMOTION });
+    firm.take_ride(Method::Wallet, 2_000);
+    assert_eq!((firm.report(), firm.owed()), ([0; 4], 0));
+    firm.settle_payment(PaymentId::of_sponsor(firm.trip_id()), 642, 2_000).unwrap();
+    assert_eq!((firm.report(), firm.owed()), (WHOLE_RIDE, 480));
+}
+
+#[test]
 fn a_replacement_keeps_the_sponsor() {
     let mut firm = sponsored_by(PROMOTION);
     firm.assign(Method::Card);

@@ -47,17 +47,20 @@ fn has_fee_for_ride(trip: &Trip, claimed: Ended) -> bool {
         && payment::is_charged(trip)
 }
 
+/// Returns true if a claim may be about a sponsor's share. It does not name its payment.
+fn may_be_share(claimed: Ended) -> bool {
+    claimed
+        .earned
+        .is_some_and(|it| [Collection::Account, Collection::Promotion].contains(&it.collection))
+}
+
 /// Returns the region whose bill stands in place of the one that `from` has claimed. `trip` is the
 /// record of the region where it began, and is over.
-fn billed_in(trip: &Trip, claimed: Ended, from: RegionId) -> Option<RegionId> {
+fn billed_in(trip: &Trip, from: RegionId) -> Option<RegionId> {
     let last = trip.transitions.last()?;
     let is_billed_by_third =
         last.reason == Some(Reason::Settled) && trip.state == TripState::Completed;
-    // A sponsor has paid here even if the rider's part is 0, or is cash that was never reported.
-    let is_like_share =
-        |it: Earned| [Collection::Account, Collection::Promotion].contains(&it.collection);
-    let has_share = payment::is_sponsored(trip) && claimed.earned.is_some_and(is_like_share);
-    let has_bill = payment::is_charged(trip) || has_share || is_billed_by_third;
+    let has_bill = payment::is_charged(trip) || is_billed_by_third;
     Some(last.region).filter(|region| has_bill && *region != from)
 }
 
@@ -158,11 +161,21 @@ impl RegionService {
                 self.router.send(waive, self.context()).await.result?;
             }
         }
+        // The share stands here even if the rider's part is 0, or is cash that was never reported.
+        if trip.late_ride.is_none() && trip.quote.sponsor.is_some() && may_be_share(claimed) {
+            let read = GetPayments {
+                slot: trip.id.slot(),
+                payments: vec![PaymentId::of_sponsor(trip.id)],
+            };
+            if !self.router.send(read, self.context()).await.result?.is_empty() {
+                return Ok(BillAnswer::BilledIn(Some(trip.region)));
+            }
+        }
         if has_fee_for_ride(trip, claimed) {
             let intent = return_fee(&*self.router, self.context(), PaymentId::of(trip.id)).await?;
             return Ok(intent.map_or(BillAnswer::BilledIn(None), BillAnswer::FeeRefunded));
         }
-        Ok(BillAnswer::BilledIn(billed_in(trip, claimed, from)))
+        Ok(BillAnswer::BilledIn(billed_in(trip, from)))
     }
 
     /// Answers a question of the region `from`. `None` if that must ask again.
