@@ -54,10 +54,12 @@ async function send({ of, rows, signal }, check, status) {
 }
 
 /** Returns a problem for each row that names the record of an earlier one. @param {ImportedRow[]} rows */
-const duplicates = (rows) =>
-    [...Map.groupBy(rows, ({ key }) => key).values()].flatMap(([first, ...others]) =>
-        others.map(({ line }) => ({ line, problem: `is the same as line ${first?.line}` })),
-    );
+function duplicates(rows) {
+    // Of several entries with one key, a map keeps the last.
+    const first = new Map(rows.toReversed().map(({ key, line }) => [key, line]));
+    const repeats = rows.filter(({ key, line }) => first.get(key) !== line);
+    return repeats.map(({ key, line }) => ({ line, problem: `is the same as line ${first.get(key)}` }));
+}
 
 /** @param {RowProblem[]} problems */
 const problemList = (problems) =>
@@ -101,7 +103,6 @@ function preview(rows, checked) {
 class Steps {
     element = h('div', { class: 'stack' });
     #status = h('p', { role: 'status' });
-    
 
     /**
      * Runs a step, and shows what it returns. A step that has failed can be repeated.
@@ -149,7 +150,9 @@ class Steps {
             unknown,
             // A row that exists may still lack its balance, if an import was interrupted.
             read.rows.length > 0 &&
-                this.#button(`Import ${some(read.rows.length, KINDS[of][0])}`, () => this.#import(upload, existing)),
+                this.#button(`Import ${some(read.rows.length, KINDS[of][0])}`, () =>
+                    this.#import(upload, existing),
+                ),
             await preview(read.rows, checked.rows),
         ];
     }

@@ -6,7 +6,7 @@
 
 import { get, request } from '../api.js';
 import { h, show } from '../dom.js';
-import { number, some } from '../format.js';
+import { some } from '../format.js';
 import { around, latOf, lngOf, pointOf } from '../geo.js';
 import { placeInput } from '../place-input.js';
 import { StreetMap } from '../street-map.js';

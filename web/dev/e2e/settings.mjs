@@ -245,6 +245,27 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await remove();
     await page.see('There is no member of staff yet.');
 
+    // A spreadsheet is checked as a whole before any of its rows is imported.
+    await page.open('/console/#/settings/import');
+    const riders = (...rows) =>
+        page.fill(
+            'Choose a file of riders',
+            stage.file('riders.csv', ['Name;Phone;Rating', ...rows].join('\r\n')),
+        );
+    await riders('Ada Osei;+358401110001;4,5', 'Bo Lind;call me;', 'Ada Osei;+358 40 111 0001;');
+    await page.see('riders.csv has 2 problems.');
+    await page.see('is the same as line 2');
+    await riders('Ada Osei;+358401110001;4,5', '<b>Bo</b>;+358401110002;');
+    await page.see('<b>Bo</b>', 'table');
+    await page.audit('settings-import');
+    await page.click('Import 2 riders');
+    await page.see('Imported: 2 riders.');
+    const imported = (await stage.api('GET', '/v1/riders')).riders.filter(({ rating }) => rating === 4.5);
+    assert.deepEqual(
+        imported.map(({ name }) => name),
+        ['Ada Osei'],
+    );
+
     // An accountant has the payouts, and nothing else.
     await page.open('about:blank');
     await page.signIn('accountant');
