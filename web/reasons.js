@@ -15,7 +15,7 @@ const DROPPED = {
     CAPABILITY: 'Vehicle lacks what the rider needs',
     SEATS: 'Too few seats',
     TOO_FAR: 'Too far away',
-    OFFERED_BEFORE: 'Had an offer for this booking before',
+    OFFERED_BEFORE: 'Had an offer for this booking before, or is kept apart from its rider',
     SILENT: 'Their node did not respond',
     PICKUP_CAP: 'The way to the pickup takes too long',
     QUEUE: 'Was not next in the queue',

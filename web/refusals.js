@@ -39,6 +39,8 @@ export function explained(detail) {
  */
 function plain(text) {
     if (/^the role \w+ may not /i.test(text)) return 'your role may not do this.';
+    if (/capabilities of the driver do not fit/.test(text))
+        return 'the city, car, seats or equipment do not fit, or this driver and rider are kept apart.';
     const clauses = text.split(/(?<=[.;]) /).filter((clause) => !clause.includes('/v1/'));
     const kept = clauses.join(' ').replaceAll('`', '') || 'that is not possible just now';
     return kept.replace(/\b[a-z]+(_[a-z]+)+\b|\b[A-Z]+(_[A-Z]+)+\b/g, words).replace(/[;.]?(?<![!?])$/, '.');

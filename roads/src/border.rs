@@ -14,6 +14,9 @@ pub type Ring = Vec<(f64, f64)>;
 /// The tolerance grows by this factor until the corners are few enough.
 const TOLERANCE_STEP: f64 = 1.2;
 
+/// A ring that is no wider than this on average is neither an island nor a hole, in metres.
+const SLIVER_WIDTH_M: f64 = 5.0;
+
 /// What the document of a city may hold.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
@@ -121,6 +124,12 @@ fn area_m2(ring: &LineString) -> f64 {
     Polygon::new(ring.clone(), Vec::new()).unsigned_area()
 }
 
+/// Returns true for what is left between two districts whose sides do not quite meet.
+fn is_sliver(ring: &LineString) -> bool {
+    let length_m: f64 = ring.lines().map(|side| side.dx().hypot(side.dy())).sum();
+    2.0 * area_m2(ring) <= SLIVER_WIDTH_M * length_m
+}
+
 /// Returns the number of corners of closed rings, whose last point repeats the first.
 fn corners(rings: &[LineString]) -> usize {
     rings.iter().map(|ring| ring.0.len().saturating_sub(1)).sum()
@@ -138,7 +147,7 @@ impl Border {
         let whole = parts.fold(MultiPolygon::empty(), |whole, part| whole.union(&part));
         let rings =
             whole.iter().flat_map(|part| [part.exterior()].into_iter().chain(part.interiors()));
-        let mut exact: Vec<LineString> = rings.cloned().collect();
+        let mut exact: Vec<LineString> = rings.filter(|ring| !is_sliver(ring)).cloned().collect();
         if exact.is_empty() {
             return Err(BorderError::NoPolygon);
         }
@@ -303,5 +312,16 @@ mod tests {
         let border = Border::from_geojson(&text, LIMITS).unwrap();
         assert_eq!(border.rings.len(), 1, "{border}");
         assert!(describe(&border.rings, LIMITS).unwrap().contains("99 km²"));
+    }
+
+    #[test]
+    fn a_gap_between_two_districts_is_no_hole() {
+        let west = [[0.0, 0.0], [0.1, 0.0], [0.099_98, 0.05], [0.1, 0.1], [0.0, 0.1], [0.0, 0.0]];
+        let east = [[0.1, 0.0], [0.2, 0.0], [0.2, 0.1], [0.1, 0.1], [0.1, 0.0]];
+        let overlapping = [[0.0, -0.1], [0.2, -0.1], [0.2, 0.01], [0.0, 0.01], [0.0, -0.1]];
+        let cover = overlapping.map(|[x, y]| [x, 0.1 - y]);
+        let parts = json!([[west], [east], [overlapping], [cover]]);
+        let file = json!({ "type": "MultiPolygon", "coordinates": parts }).to_string();
+        assert_eq!(Border::from_geojson(&file, LIMITS).unwrap().rings.len(), 1);
     }
 }

@@ -99,6 +99,8 @@ struct Tally {
     new: usize,
     existing: usize,
     problems: usize,
+    /// Whether it says how existing records differ from their rows. Only the last pass does.
+    has_notes: bool,
     /// The line of each row and whether it is new, by the hash of its key.
     lines: BTreeMap<u64, (u64, bool)>,
 }
@@ -160,7 +162,7 @@ async fn pass(
         Ok::<_, ToolError>(result)
     };
     let mut results = stream::iter(items).chunks(IMPORT_ROWS_MAX).map(send).buffered(REQUESTS_MAX);
-    let mut tally = Tally::default();
+    let mut tally = Tally { has_notes: args.check || !check, ..Tally::default() };
     while let Some(result) = results.next().await {
         for line in tally.add(result?, check) {
             bar.suspend(|| print::print_message(format_args!("{line}")));
@@ -185,7 +187,7 @@ impl Tally {
         for row in rows {
             *(if row.is_new { &mut self.new } else { &mut self.existing }) += 1;
             let line = row.line;
-            if !row.differs_in.is_empty() {
+            if self.has_notes && !row.differs_in.is_empty() {
                 let columns = row.differs_in.join(", ");
                 notes.push(format!("line {line}: {} exists, and keeps its own {columns}", row.key));
             }
@@ -203,8 +205,7 @@ impl Tally {
             Some(column) => format!("line {line}, column {column}: {problem}"),
             None => format!("line {line}: {problem}"),
         };
-        // A check reads balances that the import may still open, so only the import tells.
-        notes.retain(|_| !check);
+
         problems.into_iter().map(text).chain(notes).collect()
     }
 }

@@ -56,6 +56,7 @@ export async function avoidedCard(path, { name, avoided_driver_ids: avoided = []
         ...avoided.map((id) =>
             h(
                 'p',
+                { class: 'avoided' },
                 link(id, nameOf(id)),
                 ' ',
                 button('Allow again', () => allow(id)),

@@ -51,6 +51,23 @@ export function paidChanges(payment, name, trip, receipt) {
 }
 
 /**
+ * Returns the refund of a sponsor's share, if a ride has one.
+ * @param {Trip | null} trip
+ * @param {Receipt | null} [receipt]
+ * @returns {Change[]}
+ */
+export function shareChanges(trip, receipt) {
+    const id = receipt?.sponsor_payment_id;
+    if (!id || !hasRole('support')) return [];
+    const question = async () => {
+        const share = await get(url('/v1/payments/{id}', { id }));
+        if (share.status === 'PAID') return refundOf(share, 'the sponsor', trip);
+        throw new Refusal({ detail: 'The share is not paid. If it waits, settle it under Unpaid.' });
+    };
+    return [button("Refund the sponsor's share", '', question)];
+}
+
+/**
  * Returns what staff can do with an unpaid bill.
  * @param {Payment} payment
  * @param {string} name of the rider
@@ -58,6 +75,8 @@ export function paidChanges(payment, name, trip, receipt) {
  */
 export function billChanges(payment, name) {
     const settle = button('Settle', 'S', () => settlementOf(payment, name));
+    if (payment.sponsor)
+        return hasRole('support', 'accountant') && payment.status === 'WAITING' ? [settle] : [];
     const cash = button('Paid in cash', 'P', () => recordCash(payment, name));
     const giveUp = button(payment.raise ? 'Withdraw' : 'Write off', 'W', () => writeOff(payment, name));
     const mayObject = ['WAITING', 'FAILED'].includes(payment.status) && !payment.objected;
@@ -187,7 +206,11 @@ export function refundOf(
 ) {
     const left = total_minor - refunded_minor;
     /** @type {Record<string, string>} */
-    const ways = { ACCOUNT: "The account's bill falls by", WALLET: 'The wallet gets back' };
+    const ways = {
+        ACCOUNT: "The account's bill falls by",
+        WALLET: 'The wallet gets back',
+        PROMOTION: 'The cost of the promotion falls by',
+    };
     const withoutCard = ways[payment_method || (trip?.payment_method ?? '')] ?? 'You hand back';
     const debitField = { name: 'debit', label: 'Charge to the driver', optional: true };
     // Support may refund, but not change a balance.

@@ -39,13 +39,21 @@ export async function open({ main, signal }) {
         if (receipt?.rider) remember(rider_id, receipt.rider);
     };
     const decisions = (/** @type {Payment} */ row) =>
-        buttonsFor(billChanges(row, nameOf(row.rider_id) || 'the rider'), again);
+        buttonsFor(
+            billChanges(row, row.sponsor ? 'the sponsor' : nameOf(row.rider_id) || 'the rider'),
+            again,
+        );
     /** @type {Column<Payment>[]} */
     const columns = [
         { name: 'Ride', kind: 'main', cell: rideOf },
         { name: 'Ended', kind: 'number', cell: (row) => ago(row.opened_at_ms) },
         { name: 'Amount', kind: 'number', cell: (row) => money(row.total_minor, row.currency) },
-        { name: 'Why', kind: 'wide', cell: (row) => `${paymentText(row)}. ${reviewText(row.review_reason)}` },
+        {
+            name: 'Why',
+            kind: 'wide',
+            cell: (row) =>
+                `${row.sponsor ? "A sponsor's share. " : ''}${paymentText(row)}. ${reviewText(row.review_reason)}`,
+        },
         { name: 'Decision', cell: (row) => h('span', { class: 'line' }, ...decisions(row)) },
     ];
     const draw = async () => {

@@ -14,7 +14,7 @@ import { explained } from '../refusals.js';
 import { hasRole } from '../role.js';
 import { change, copied, REASON, say } from '../ui.js';
 import { url } from '../url.js';
-import { amountOf, billChanges, button, paidChanges } from './bill-actions.js';
+import { amountOf, billChanges, button, paidChanges, shareChanges } from './bill-actions.js';
 
 /**
  * @typedef {{ booking: Booking, trip: Trip | null, payment: Payment | null, receipt?: Receipt | null }} Known
@@ -76,8 +76,9 @@ export function changes({ booking, trip, payment, receipt }, name) {
     const ofRide = rideChanges(booking, trip, name);
     // Support may cancel a ride and share it, but not dispatch it.
     if (ofRide) return ofRide.filter(({ key }) => hasRole('dispatcher') || key === 'C' || key === 'L');
-    if (payment?.status === 'PAID') return paidChanges(payment, name, trip, receipt);
-    return payment ? billChanges(payment, name) : [];
+    const ofShare = shareChanges(trip, receipt);
+    if (payment?.status === 'PAID') return [...paidChanges(payment, name, trip, receipt), ...ofShare];
+    return [...(payment ? billChanges(payment, name) : []), ...ofShare];
 }
 
 /**

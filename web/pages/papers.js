@@ -188,7 +188,9 @@ async function bill(rider_id, query, city, signal) {
             ),
         );
     };
-    const name = all.find((row) => row.rider)?.rider;
+    // A row may name the employee whom the account has sponsored, and accountants cannot read riders.
+    const byAccount = url('/v1/daybook/totals', { ...filters, payment_method: 'ACCOUNT', by: 'account' });
+    const name = (await get(byAccount, { signal })).totals[0]?.name;
     const sheet = [
         letterhead(name ? `Rides of ${name}` : 'Rides on account', periodText(query), city.seller),
         charged.length ? table('Rides', columns, charged) : empty('Nothing was charged in these days.'),

@@ -7,7 +7,7 @@
 
 import { request } from '../api.js';
 import { h } from '../dom.js';
-import { number, some } from '../format.js';
+import { number, sentence, some, words } from '../format.js';
 import { paged } from '../paged.js';
 import { failure, single, table } from '../ui.js';
 import { url } from '../url.js';
@@ -18,14 +18,11 @@ const BATCH_ROWS = 50;
 /** An import waits this long for a node that restarts, or for a rate limit, in milliseconds. */
 const PATIENCE_MS = 120_000;
 
-/** What each kind of row is called, and which columns it needs. @type {Record<RowsOf, [string, string]>} */
+/** What each kind of row is called, and its usual columns. @type {Record<RowsOf, [string, string]>} */
 const KINDS = {
-    drivers: [
-        'driver',
-        'name, phone, plate and vehicle_type. Others are call_sign, verified_until and balance',
-    ],
-    riders: ['rider', 'name and phone. Others are account, email, rating and balance'],
-    rides: ['ride', 'rider_id, pickup_at, pickup_lat and pickup_lng. Others are destination_lat and note'],
+    drivers: ['driver', 'name, phone, plate, call sign, vehicle type, verified until, balance'],
+    riders: ['rider', 'id, name, phone, account, email, rating, balance'],
+    rides: ['ride', 'rider id, pickup at, pickup lat, pickup lng, destination lat, destination lng, note'],
 };
 
 /** One file on its way in. @typedef {{ of: RowsOf, rows: ImportRow[], signal: AbortSignal }} Upload */
@@ -61,6 +58,14 @@ function duplicates(rows) {
     return repeats.map(({ key, line }) => ({ line, problem: `is the same as line ${first.get(key)}` }));
 }
 
+/** Returns a remark for each record that exists with other values. @param {ImportedRow[]} rows */
+const differences = (rows) =>
+    rows.flatMap(({ line, differs_in = [] }) =>
+        differs_in.length
+            ? { line, problem: `exists, and keeps its own ${words(differs_in.join(', '))}` }
+            : [],
+    );
+
 /** @param {RowProblem[]} problems */
 const problemList = (problems) =>
     paged(
@@ -89,7 +94,10 @@ function preview(rows, checked) {
         },
         ...names
             .toSorted((a, b) => Number(b === 'name') - Number(a === 'name'))
-            .map((name) => ({ name, cell: (/** @type {ImportRow} */ { cells }) => cells[name] ?? '' })),
+            .map((name) => ({
+                name: sentence(words(name)),
+                cell: (/** @type {ImportRow} */ { cells }) => cells[name] ?? '',
+            })),
     ];
     const faint = (/** @type {ImportRow} */ { line }) => existing.has(line);
     return paged(
@@ -101,7 +109,7 @@ function preview(rows, checked) {
 
 /** The place of the page that shows one file, from its check to its invitations. */
 class Steps {
-    element = h('div', { class: 'stack' });
+    element = h('div');
     #status = h('p', { role: 'status' });
 
     /**
@@ -112,7 +120,7 @@ class Steps {
         this.#status.textContent = 'Please wait.';
         this.element.replaceChildren(this.#status);
         const shown = await step().catch((error) => [failure(error, () => void this.#run(step))]);
-        this.element.replaceChildren(h('div', { class: 'stack' }, ...shown));
+        this.element.replaceChildren(h('div', { class: 'steps-of-import' }, ...shown));
     }
 
     /** @param {string} label @param {() => Promise<Child[]>} step */
@@ -144,7 +152,7 @@ class Steps {
             return [notice(title, advice), unknown, await problemList(problems)];
         }
         const existing = new Set(checked.rows.filter(({ is_new }) => !is_new).map(({ key }) => key));
-        const fresh = checked.rows.length - existing.size;
+        const [fresh, kept] = [checked.rows.length - existing.size, differences(checked.rows)];
         return [
             h('p', `${file.name} is good: ${number(fresh)} new, ${number(existing.size)} there already.`),
             unknown,
@@ -153,6 +161,7 @@ class Steps {
                 this.#button(`Import ${some(read.rows.length, KINDS[of][0])}`, () =>
                     this.#import(upload, existing),
                 ),
+            kept.length > 0 && (await problemList(kept)),
             await preview(read.rows, checked.rows),
         ];
     }
@@ -162,13 +171,7 @@ class Steps {
         const done = await send(upload, false, this.#status);
         // `is_new` is false in a request that was repeated.
         const fresh = done.rows.filter(({ key }) => !existing.has(key));
-        const kept = done.rows
-            .filter(({ differs_in }) => differs_in?.length)
-            .map(({ line, differs_in }) => ({
-                line,
-                problem: `exists, and keeps its own ${differs_in?.join(', ')}`,
-            }));
-        const remarks = [...done.problems, ...kept];
+        const remarks = [...done.problems, ...differences(done.rows)];
         const invite = `Invite ${some(fresh.length, 'new driver')} by SMS`;
         return [
             h('p', h('strong', `Imported: ${some(fresh.length, KINDS[upload.of][0])}.`), ' No SMS was sent.'),
@@ -209,22 +212,19 @@ export const imports = {
             const onchange = () => {
                 const [file] = input.files ?? [];
                 if (file) place.replaceChildren(new Steps(of, file, signal).element);
+                place.scrollIntoView({ block: 'nearest' });
                 // Choosing the same file again is then a change too.
                 input.value = '';
             };
             const input = h('input', { type: 'file', accept: '.csv,.tsv,.txt', class: 'unseen', onchange });
-            const hint = h(
-                'p',
-                { class: 'hint' },
-                `The first row names the columns, such as ${KINDS[of][1]}.`,
-            );
-            return [h('label', { class: 'button' }, `Choose a file of ${of}`, input), hint];
+            const hint = h('p', { class: 'hint' }, `Usual columns: ${KINDS[of][1]}.`);
+            return h('div', h('label', { class: 'button' }, `Choose a file of ${of}`, input), hint);
         };
         const kinds = /** @type {RowsOf[]} */ (Object.keys(KINDS));
         return h(
             'div',
-            { class: 'stack' },
-            h('div', { class: 'choosers' }, ...kinds.flatMap(chooser)),
+            { class: 'steps-of-import' },
+            h('div', { class: 'choosers' }, ...kinds.map(chooser)),
             place,
         );
     },

@@ -3,7 +3,7 @@
 use api::{Cells, RowProblem};
 use http_server::problem::Problem;
 use jiff::Timestamp;
-use jiff::civil::{Date, DateTime};
+use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
 use proto::WallMs;
 use proto::record::pricing::fare::{Currency, signed_money};
@@ -45,17 +45,12 @@ impl<'a> Reading<'a> {
         Ok(self.parse(column, "true or false")?.unwrap_or(false))
     }
 
-    /// Reads the end of a period. A date alone includes that day.
+    /// Reads the end of a period. A date includes that day, also if a spreadsheet has added 00:00.
     pub(super) fn end(self, column: &str, zone: &TimeZone) -> Result<Option<WallMs>, Problem> {
         let Some(text) = self.text(column) else { return Ok(None) };
         let local = || {
-            let is_date = !text.contains(':');
-            let time = if is_date {
-                text.parse::<Date>()?.tomorrow()?.into()
-            } else {
-                text.parse::<DateTime>()?
-            };
-            zone.to_timestamp(time)
+            let time: DateTime = text.parse()?;
+            zone.to_timestamp(if time.time() == Time::midnight() { time.tomorrow()? } else { time })
         };
         let at = text.parse::<Timestamp>().or_else(|_| local()).ok();
         let at = at.and_then(|at| u64::try_from(at.as_millisecond()).ok());
@@ -142,6 +137,15 @@ fn column_of(field: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_last_day_is_included_however_it_is_written() {
+        for text in ["2031-05-31", "2031-05-31T00:00:00", "2031-06-01T00:00:00Z"] {
+            let cells = row([("until", Some(text.to_owned()))]);
+            let end = Reading(&cells).end("until", &TimeZone::UTC).ok().flatten();
+            assert_eq!(end.map(api::rfc3339).as_deref(), Some("2031-06-01T00:00:00.000Z"));
+        }
+    }
 
     #[test]
     fn a_balance_is_exact_or_refused() {

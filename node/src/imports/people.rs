@@ -28,6 +28,10 @@ use proto::rpc::{Context, GetDriver, GetRider, Submit};
 use proto::{DriverId, RiderId, Scope};
 use std::mem::discriminant;
 
+/// How many of the last digits of a phone number identify a person, together with their name.
+const NUMBER_DIGITS: usize = 8;
+/// What spreadsheets call a row of sums.
+const SUM_NAMES: [&str; 6] = ["total", "totals", "grand total", "subtotal", "sum", "summe"];
 /// What an existing record is not compared in. Its id is the row's, and the others cost a lookup.
 const UNCOMPARED: [&str; 4] = ["id", "email", "card_customer", "card_payment_method"];
 
@@ -84,12 +88,15 @@ pub(super) fn named_id(
 
 impl Import<'_> {
     fn person_id(&self, row: Reading<'_>, of: RowsOf) -> Result<u64, Problem> {
-        let by_content = || {
-            let phone =
-                row.text("phone").unwrap_or_default().replace(|it: char| !it.is_ascii_digit(), "");
-            let name = row.text("name").unwrap_or_default().to_lowercase();
-            self.home.place(cells::hash(&[&format!("{of:?}"), &name, &phone]))
-        };
+        let name = row.text("name").unwrap_or_default().to_lowercase();
+        let digits =
+            row.text("phone").unwrap_or_default().replace(|it: char| !it.is_ascii_digit(), "");
+        if digits.is_empty() && SUM_NAMES.contains(&name.trim_end_matches(':')) {
+            return Err(Problem::bad_request("name", "looks like a row of sums; remove it"));
+        }
+        // People write what comes before these digits in several ways.
+        let number = &digits[digits.len().saturating_sub(NUMBER_DIGITS)..];
+        let by_content = || self.home.place(cells::hash(&[&format!("{of:?}"), &name, number]));
         Ok(named_id(row, ["id", "external_id"], of, self.home)?.unwrap_or_else(by_content))
     }
 
@@ -350,7 +357,11 @@ impl Import<'_> {
             !UNCOMPARED.contains(&column.as_str())
                 && known.as_ref().is_some_and(|it| it.get(*column) != cells.get(*column))
         };
-        let differs_in = given.cells.keys().filter(differs).cloned().collect();
+        // The import may still open a balance that a check does not find.
+        let may_open =
+            self.is_check && known.as_ref().is_some_and(|it| !it.contains_key("balance"));
+        let columns = given.cells.keys().filter(|column| !may_open || *column != "balance");
+        let differs_in = columns.filter(differs).cloned().collect();
         Ok(ImportedRow {
             line: given.line,
             key: party.to_string(),

@@ -3,7 +3,7 @@
 
 use super::columns::{self, Format};
 use api::{Cells, ImportRow, RowProblem, RowsOf};
-use files::{Row, Table, TableError};
+use files::{Row, Table, TableError, column_key};
 use std::io::Read;
 
 /// The characters with which a spreadsheet's formula can begin.
@@ -21,6 +21,7 @@ impl<R: Read> Rows<R> {
     pub fn new(input: R, of: RowsOf) -> Result<Self, TableError> {
         let names = Vec::from_iter(columns::of(of).iter().map(|(name, _)| *name));
         let table = Table::new(input, &names)?;
+        table.column(if of == RowsOf::Rides { "pickup_at" } else { "name" })?;
         let find = |&(name, format)| Some((table.column(name).ok()?, name, format));
         let known = columns::of(of).iter().filter_map(find).collect();
         Ok(Self { table, known })
@@ -41,12 +42,19 @@ impl<R: Read> Rows<R> {
                 Err(error) => problems.push(problem(error)),
             }
         }
-        (Some(ImportRow { line: row.line(), cells }), problems)
+        // Without such a cell, a check of the row would only add that it is missing.
+        let is_needed = |it: &RowProblem| {
+            it.column.as_deref().is_some_and(|it| {
+                ["pickup", "destination"].iter().any(|place| column_key(it).starts_with(place))
+            })
+        };
+        let is_checkable = !problems.iter().any(is_needed);
+        (is_checkable.then(|| ImportRow { line: row.line(), cells }), problems)
     }
 }
 
 impl<R: Read> Iterator for Rows<R> {
-    /// The row is missing if it cannot be split into cells.
+    /// The row is missing if too little of it can be read.
     type Item = (Option<ImportRow>, Vec<RowProblem>);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -61,8 +69,25 @@ fn cell(row: &Row, column: usize, name: &str, format: Format) -> Result<String, 
     let text = row.text(column);
     match format {
         // A balance with a currency has no mark for thousands, and one without is a number.
+        Format::Text if name == "balance" && text.contains(['€', '$', '£', '¥', '₹', '(']) => {
+            Err(row.error(column, format!("'{text}' must be a plain number, such as -12.50")))
+        }
         Format::Text if name == "balance" && !text.contains(char::is_alphabetic) => {
             row.number(column)
+        }
+        // Some programs write a column of whole numbers in that way.
+        Format::Text
+            if ["id", "rider_id"].contains(&name)
+                && let Some(Ok(id)) = text.strip_suffix(".0").map(str::parse::<u64>) =>
+        {
+            Ok(id.to_string())
+        }
+        Format::Text if name.ends_with("phone") && text.contains("E+") => Err(
+            row.error(column, "the spreadsheet has rounded this number; format the column as text")
+        ),
+        Format::Number if name.ends_with("_minor") && text.contains(['.', ',']) => {
+            Err(row
+                .error(column, format!("'{text}' must be in minor units, such as 2500 for 25.00")))
         }
         Format::Text => Ok(rearmed(text)),
         Format::Number => row.number(column),
@@ -145,5 +170,13 @@ mod tests {
         let saved = b"Customers\r\n\r\nName;Rating;Balance;Account;Banned Until\r\n;;;;\r\n\
                       Jo\xe3o ;4,5;-1.200,50;Yes;14.03.2030\r\n";
         assert_eq!(read(saved), read(clean.as_bytes()));
+        assert_eq!(read(b"id,name\n1001.0,Ada\n"), read(b"id,name\n1001,Ada\n"));
+    }
+
+    #[test]
+    fn a_price_with_decimals_is_not_taken_for_cents() {
+        let file = &b"pickup_at;agreed_minor\n2031-05-31 08:00;25,00\n"[..];
+        let (_, problems) = Rows::new(file, RowsOf::Rides).unwrap().next().unwrap();
+        assert!(problems[0].problem.contains("minor units"), "{problems:?}");
     }
 }
