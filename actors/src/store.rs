@@ -353,6 +353,15 @@ impl Store {
         inspect(&self.partitions, key.slot(), |machine| machine.cloned(key)).ok()?
     }
 
+    /// Returns [`Machine::unreleased_trips`] from the local replica.
+    pub(crate) fn unreleased_trips(
+        &self,
+        rider: RiderId,
+    ) -> Result<Vec<(BookingId, TripId)>, Refusal> {
+        let read = |machine: &Machine| Some(machine.unreleased_trips(rider));
+        Ok(inspect(&self.partitions, rider.slot(), read)?.unwrap_or_default())
+    }
+
     /// Returns the drivers whom the rider of a booking never gets, from the local replica.
     pub(crate) fn avoided_drivers(&self, booking: BookingId) -> Vec<DriverId> {
         let read = |machine: &Machine| Some(machine.avoided_drivers(booking));

@@ -225,7 +225,10 @@ impl Reports {
         let partitions = &self.store.partitions;
         let (ledger, group) = (partitions.ledger(), partitions.group(rider.slot()));
         let reach = Reach::Between(first, WallMs(u64::MAX));
-        let mut trips = BTreeSet::new();
+        // These come first, because one that is released meanwhile is then in the daybook.
+        let unreleased = self.store.unreleased_trips(rider)?.into_iter();
+        let older = unreleased.filter(|(booking, _)| *booking < before);
+        let mut trips = BTreeSet::from_iter(older.map(|(_, trip)| Key::Trip(trip)));
         let mut end = None;
         for _ in 0..DAYBOOK_PAGES_MAX {
             let page = ledger.page(group, Key::daybook_prefix(), end, DAYBOOK_PAGE_SIZE, reach);

@@ -463,6 +463,13 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip.clone())))
     }
 
+    /// Returns a rider's trips that have ended, but whose driver is not free yet. The daybook may
+    /// still lack their rows.
+    pub fn unreleased_trips(&self, rider: RiderId) -> Vec<(BookingId, TripId)> {
+        let is_unreleased = |trip: &&Trip| trip.rider == rider && trip.state.is_over();
+        self.trips.values().filter(is_unreleased).map(|trip| (trip.booking, trip.id)).collect()
+    }
+
     /// Changes the details of a rider. The drivers of their current trips get the new phone number,
     /// and learn whether the rider now wants a quiet ride.
     pub(super) fn change_rider(

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use testkit::{Client, SQUARE, booking_body, merged, text, until};
+use testkit::{Client, SQUARE, booking_body, merged, text};
 
 const HOUR_MS: u64 = 3_600_000;
 const ZONE: &str = "Europe/Lisbon";
@@ -173,7 +173,7 @@ async fn pages_and_totals_have_each_of_10_000_rows_once_across_a_change_of_the_c
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hotels_total_has_a_ride_that_2_100_bookings_have_followed() {
     let clock = Arc::new(ClockAhead::default());
-    let flags = format!("--partitions {PARTITIONS}");
+    let flags = format!(r#"--partitions {PARTITIONS} --set=policy.payment_methods=["CASH"]"#);
     let node = solo_in(&flags, environment_with_clock(&clock, &Disks::default(), 1)).await;
     let hotel = node.register_rider("hotel", json!({ "account": true })).await.text("rider_id");
     let pickup_at = api::rfc3339(clock.wall().plus_ms(72 * HOUR_MS));
@@ -194,11 +194,14 @@ async fn a_hotels_total_has_a_ride_that_2_100_bookings_have_followed() {
     node.step(&driver, &trip, &["start", "end"]).await;
     let billed = node.read(&format!("/v1/trips/{trip}/receipt")).await["total_minor"].clone();
     assert!(billed.as_u64() > Some(0), "{billed}");
-    until("the total has the ride", async || {
+    let has_ride = async || {
         let totals = node.read(&format!("/v1/riders/{hotel}/totals?days=1")).await;
         totals["days"][0]["totals"][0]["total_minor"] == billed
-    })
-    .await;
+    };
+    assert!(has_ride().await, "the daybook lacks a ride until its cash is reported");
+    node.try_step(&driver, &trip, "cash", &json!({ "paid": true })).await.ok();
+    node.wait_until_free(&driver).await;
+    assert!(has_ride().await);
     node.stop().await;
 }
 
