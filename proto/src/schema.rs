@@ -20,8 +20,9 @@ const DIGIT: &str = "[0-9A-HJKMNP-TV-Za-hjkmnp-tv-z]";
 const ID_64_PATTERN: &str = "[0-9A-Fa-f]DIGIT{12}";
 /// The digits of 128 bits. The first four bits are the layout, 1.
 const ID_128_PATTERN: &str = "0[GHJKMNP-TV-Zghjkmnp-tv-z]DIGIT{24}";
-/// The same, where the first digit numbers a raise, or is 4 for a tip and 5 for a late ride.
-const PAYMENT_ID_PATTERN: &str = "[0-5][GHJKMNP-TV-Zghjkmnp-tv-z]DIGIT{24}";
+/// The same, where the first digit numbers a raise, or is 4 for a tip, 5 for a late ride and 6 for
+/// a sponsor.
+const PAYMENT_ID_PATTERN: &str = "[0-6][GHJKMNP-TV-Zghjkmnp-tv-z]DIGIT{24}";
 
 /// The digits of 128 random bits. The first digit has three of them.
 const RANDOM_ID_PATTERN: &str = "[0-7]DIGIT{25}";

@@ -130,8 +130,8 @@ async fn import(args: &ImportArgs) -> Result<String, ImportError> {
     if problems > 0 { Err(ImportError::Incomplete(summary)) } else { Ok(summary) }
 }
 
-/// Sends all rows of the file, and prints their problems as they are found. Only checks them, unless
-/// they were `checked` before.
+/// Sends all rows of the file, and prints their problems as they are found. Only checks them,
+/// unless they were `checked` before.
 async fn pass(
     args: &ImportArgs,
     session: &RetryingClient<'_>,

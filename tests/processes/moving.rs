@@ -1,6 +1,6 @@
 //! A firm moves in with `hansom import`, and leaves with `hansom export`.
 
-use crate::support::commands::{BackgroundCommand, run};
+use crate::support::commands::BackgroundCommand;
 use crate::support::emulator::Emulator;
 use crate::support::nodes::{Cluster, hansom, table_from};
 use std::fmt::Write as _;
@@ -23,7 +23,7 @@ fn import(cluster: &Cluster, dir: &TempDir, name: &str, text: &str) -> Command {
 }
 
 async fn succeed(command: Command) -> String {
-    let (status, output, errors) = run(command).await;
+    let (status, output, errors) = BackgroundCommand::start(command).ended().await;
     assert_eq!(status, 0, "{errors}");
     output
 }

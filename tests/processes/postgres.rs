@@ -108,8 +108,8 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
 }
 
 /// Adds 60 days of events to the database of a sink. In each variant, a rider asks every quarter of
-/// an hour, and their first driver cancels. In `on`, a quarter of the replacements find no car. Each
-/// rider in `off` also books a ride for later, which they cancel.
+/// an hour, and their first driver cancels. In `on`, a quarter of the replacements find no car.
+/// Each rider in `off` also books a ride for later, which they cancel.
 fn requests_count_once_and_a_day_reads_only_its_rows(server: &Server) {
     server.query(
         "TRUNCATE hansom_events;

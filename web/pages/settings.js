@@ -71,7 +71,12 @@ async function listPage(name, { title, about, add, list }, signal, again) {
     ];
 }
 
-/** @param {string} name @param {string} title @param {Required<Section>['form']} describe @param {Visit} visit */
+/**
+ * @param {string} name
+ * @param {string} title
+ * @param {Required<Section>['form']} describe
+ * @param {Visit} visit
+ */
 async function formPage(name, title, describe, { signal, query }) {
     const id = query.get('edit');
     const isStep = query.get('from') === 'checklist';

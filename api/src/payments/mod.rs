@@ -495,7 +495,8 @@ api_enum! {
         /// Another region has billed a cash ride too, so the driver owes its tax and commission
         /// only there: the balance rises. Only the cluster posts this.
  Reversal,
-        /// A sponsor has paid their share of a ride: the balance rises. Only the cluster posts this.
+        /// A sponsor has paid their share of a ride: the balance rises. Only the cluster posts
+        /// this.
         Sponsor,
     }
 }

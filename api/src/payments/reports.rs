@@ -211,7 +211,8 @@ api_enum! {
 /// sum of `tax_minor`, `platform_minor`, `driver_minor` and `corrections_minor`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DaybookTotal {
-    /// The date, such as `2026-12-20`, the hour, such as `2026-12-20T07`, or the id of the driver or rider.
+    /// The date, such as `2026-12-20`, the hour, such as `2026-12-20T07`, or the id of the driver
+    /// or rider.
     pub key: String,
     /// The name of the driver or rider. Absent for a day, after their erasure, and with
     /// `names_omitted`.

@@ -105,8 +105,8 @@ pub struct RiderChanges {
     /// True if the rider wants a ride without conversation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quiet_ride: Option<bool>,
-    /// A level for the rules of the policy. Only operators may set it, and gateways that also have the
-    /// role `accountant`.
+    /// A level for the rules of the policy. Only operators may set it, and gateways that also have
+    /// the role `accountant`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0, maximum = 9)]
     pub tier: Option<u8>,

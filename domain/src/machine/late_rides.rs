@@ -99,7 +99,8 @@ impl Machine {
         }
     }
 
-    /// Opens the payments of a late ride that has ended. The office decides about a sponsor's share.
+    /// Opens the payments of a late ride that has ended. The office decides about a sponsor's
+    /// share.
     fn bill_late_ride(&mut self, at: WallMs, ride: &Trip, effects: &mut Effects) {
         self.open_late_payment(at, ride, effects);
         self.open_sponsors_payment(at, ride, PaymentState::Waiting(Wait::Office), effects);

@@ -4,10 +4,11 @@
 use super::{Effects, Machine};
 use crate::payments::wallet::{self, Movement};
 use crate::rides::{driver, rider};
+use proto::record::brought::Brought;
 use proto::record::command::{Entity, Outcome};
 use proto::record::notifications::{Contacts, Private};
 use proto::record::payments::{Adjustment, AdjustmentKind, BalanceChange, Signature};
-use proto::record::people::party::{Brought, Party};
+use proto::record::people::party::Party;
 use proto::record::pricing::fare::Currency;
 use proto::record::wallet::Cause;
 use proto::record::{Driver, Key, Rider};

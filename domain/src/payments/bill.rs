@@ -12,6 +12,7 @@
 //! of each, and the firm bears 8.00, because the driver keeps their 16.00.
 
 use crate::payments::accounts::{Posting, signed};
+use crate::pricing::rounding::scaled_parts;
 use proto::record::daybook::Amounts;
 use proto::record::payments::{Account, PaymentState};
 use proto::record::pricing::fare::{Bill, Breakdown};
@@ -61,24 +62,13 @@ impl Price {
     /// change in proportion to the fare.
     #[must_use]
     pub fn with_total(self, total_minor: i64, extras_max_minor: u64) -> Self {
-        let old = self.parts;
-        let left_minor = total_minor.max(0).unsigned_abs();
-        let extras_minor = extras_max_minor.min(left_minor);
-        let old_fare = self.total_minor.unsigned_abs() - old.extras_minor;
-        let fare = left_minor - extras_minor;
-        // The commission is a share of what the tax has left, so rounding adds up.
-        let tax_minor = share(old.tax_minor, fare, old_fare);
-        let platform_minor = share(old.platform_minor, fare - tax_minor, old_fare - old.tax_minor);
-        Self { total_minor, parts: Breakdown { tax_minor, platform_minor, extras_minor } }
+        let (old_minor, new_minor) =
+            (self.total_minor.unsigned_abs(), total_minor.max(0).unsigned_abs());
+        Self {
+            total_minor,
+            parts: scaled_parts(self.parts, old_minor, new_minor, extras_max_minor),
+        }
     }
-}
-
-/// Returns `part` times `new` over `old`, rounded half up.
-fn share(part: u64, new: u64, old: u64) -> u64 {
-    debug_assert!(part <= old);
-    let doubled = 2 * u128::from(part) * u128::from(new) + u128::from(old);
-    let rounded = doubled.checked_div(2 * u128::from(old)).unwrap_or(0);
-    u64::try_from(rounded).expect("it is at most `new`")
 }
 
 /// Returns the parts of what a payer pays in the end. `None` for an uncorrected payment from before

@@ -27,14 +27,15 @@
 use crate::payments::bill::Price;
 use crate::payments::wallet;
 use crate::pricing::collect::Action;
-use crate::pricing::fare::{self, rounding_step};
+use crate::pricing::fare;
+use crate::pricing::rounding::rounding_step;
 use crate::replay::{self, Rules};
 use proto::record::payments::{
     Card, Charge, Collection, Failure, Payment, PaymentState, RefundState, Refunds, Returned,
     Standing, UNPAID_MAX, Unpaid, Wait,
 };
+use proto::record::pricing::fare::SponsorShare;
 use proto::record::pricing::fare::{Bill, Breakdown, Currency};
-use proto::record::pricing::sponsor::SponsorShare;
 use proto::record::{Booking, Rider, Trip};
 use proto::time::LogTime;
 use proto::{Code, PaymentId, WallMs};

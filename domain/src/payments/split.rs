@@ -12,7 +12,7 @@
 
 use crate::payments::accounts::signed;
 use crate::payments::wallet::{self, Movement};
-use crate::pricing::fare::rounding_step;
+use crate::pricing::rounding::rounding_step;
 use proto::record::payments::PaymentState;
 use proto::record::wallet::{Cause, FRIENDS_MAX, SPLITS_MAX, Share, Split, Wallet};
 use proto::record::wallet::{Friend, PaidShare};

@@ -63,8 +63,8 @@ pub fn decide(trip: &Trip, bill: Bill, left_minor: u64) -> Decision {
     Decision { action: Action::ReferToOffice, review, allowance_minor: 0 }
 }
 
-/// Applies rule 1 to the sponsor's share of an ended trip. A sponsor has no app in which to accept a
-/// bill, and its rider may be the driver's friend, so the office decides about any other.
+/// Applies rule 1 to the sponsor's share of an ended trip. A sponsor has no app in which to accept
+/// a bill, and its rider may be the driver's friend, so the office decides about any other.
 pub(crate) fn state_of_share(trip: &Trip) -> PaymentState {
     match trip.bill.map(|bill| compare_with_quote(trip, bill).0) {
         Some(Action::ChargeNow) | None => PaymentState::Paid,

@@ -24,9 +24,10 @@
 //! to charge other amounts. [`chargeable`] does the same to the fixed prices of a tariff.
 
 use crate::pricing::measure::{self, End, Measurement, metres};
+use crate::pricing::rounding::rounding_step;
 use crate::pricing::sponsor;
 use proto::record::Reason;
-use proto::record::pricing::fare::{Bill, Currency, Estimate, Fare, ONE_BP, Quote, Tariff};
+use proto::record::pricing::fare::{Bill, Estimate, Fare, ONE_BP, Quote, Tariff};
 use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trip::{CODE_ATTEMPTS_MAX, Ending, Trip};
 use proto::record::{Booking, Initiator, TripState};
@@ -40,11 +41,6 @@ const MINUTE_MS: u64 = 60_000;
 const ODOMETER_SLACK_M: u32 = 500;
 /// How late a driver may be before the rider can cancel free of charge, in milliseconds.
 pub const DRIVER_LATE_MS: u64 = 300_000;
-
-/// Returns the smallest amount that can be charged in a currency, in minor units.
-pub(crate) const fn rounding_step(currency: Currency) -> u32 {
-    if currency.decimals() == 3 { 10 } else { 1 }
-}
 
 /// Rounds a tariff's fixed amounts so that they can be charged in its currency. This cannot happen
 /// when operators set the prices, because the currency comes from the ride's city. Also stores the

@@ -3,6 +3,7 @@
 
 use crate::pricing::fare;
 use crate::pricing::measure::{self, End};
+use crate::pricing::rounding::rounding_step;
 use proto::code::{Code, Refusal};
 use proto::record::Trip;
 use proto::record::pricing::fare::{Currency, Quote};
@@ -21,7 +22,7 @@ pub struct Limit {
 impl Limit {
     /// Returns the limit for amounts from 0 to `max_minor`.
     pub const fn new(currency: Currency, max_minor: u64) -> Self {
-        Self { max_minor, step: fare::rounding_step(currency) }
+        Self { max_minor, step: rounding_step(currency) }
     }
 
     /// Returns the limit of an agreed price.

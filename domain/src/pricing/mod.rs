@@ -12,6 +12,7 @@ pub mod limit;
 pub mod measure;
 pub mod meter;
 pub mod repricing;
+pub(crate) mod rounding;
 pub(crate) mod sphere;
 pub mod sponsor;
 pub mod surge;

@@ -1,14 +1,13 @@
-//! A sponsor's share of a ride. The fare, its tax and the driver's pay stay as they are: the bill is
-//! only divided between two payers, and each has a payment of their own.
+//! A sponsor's share of a ride. The fare, its tax and the driver's pay stay as they are: the bill
+//! is only divided between two payers, and each has a payment of their own.
 //!
 //! For example, a ride costs 24.00 with 4.00 of tax, and the firm pays half, up to 10.00. The rider
 //! then pays 14.00 with 2.33 of tax, and the firm 10.00 with 1.67.
 
-use crate::payments::bill::Price;
-use crate::pricing::fare::rounding_step;
+use crate::pricing::rounding::{rounding_step, scaled_parts};
 use proto::record::Rider;
-use proto::record::pricing::fare::{Breakdown, Fare, Quote};
-use proto::record::pricing::sponsor::{SponsorShare, Voucher};
+use proto::record::pricing::fare::{Breakdown, Fare, Quote, SponsorShare};
+use proto::record::pricing::sponsor::Voucher;
 use proto::{Code, WallMs};
 
 /// How long a used voucher is remembered after it has expired, in milliseconds. A back end can
@@ -39,8 +38,8 @@ pub(super) fn deduct(fare: &mut Fare, quote: &Quote) {
     let minor = share_minor(quote, price_minor);
     if minor > 0 {
         let parts = Breakdown { tax_minor, platform_minor, extras_minor };
-        let rest = Price { total_minor: price_minor.cast_signed(), parts }.reduced(minor, 0);
-        fare.sponsored = Some(SponsorShare { minor, parts: parts.less(rest.parts) });
+        let rest = scaled_parts(parts, price_minor, price_minor - minor, extras_minor);
+        fare.sponsored = Some(SponsorShare { minor, parts: parts.less(rest) });
         fare.total_minor -= minor;
     }
 }

@@ -96,8 +96,8 @@ pub(super) fn correct_end(meter: &mut Meter, end: Point, destination: Point) -> 
     unshifted
 }
 
-/// Returns true if a phone has jumped to the destination and stayed there until the `end`. The meter
-/// has doubted that jump, and skipped each repeat of its place.
+/// Returns true if a phone has jumped to the destination and stayed there until the `end`. The
+/// meter has doubted that jump, and skipped each repeat of its place.
 pub(super) fn has_caught_up(meter: &Meter, end: Point, destination: Point) -> bool {
     let is_at_end = |point: Point| distance_mm(point, end) < LEG_MIN_MM;
     meter.unseen.is_some()

@@ -2,7 +2,7 @@
 
 use super::cells::{self, Reading};
 use super::table::Rows;
-use super::{columns, people, rides};
+use super::{Import, columns, people, rides};
 use crate::App;
 use crate::admin::lists::{RawListPage, full_page};
 use crate::http::openapi;
@@ -18,11 +18,11 @@ use http_server::access;
 use http_server::extractors::{FileBody, JsonBody, QueryParams, RequestContext};
 use http_server::problem::Problem;
 use http_server::response::{Json, Reply};
-use proto::Scope;
+
 use proto::code::{Code, Refusal};
 use proto::machine::Level;
 use proto::record::admin::list::{BookingPhase, BookingRow, ListKind, ListRow};
-use proto::rpc::Context;
+
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -34,17 +34,6 @@ const TABLE_ROWS_MAX: usize = 10_000;
 const PARTITION_TIMEOUT_MS: u32 = 3_000;
 /// How many cards one request confirms at a time. Stripe allows 100 requests a second.
 const PROVIDER_CALLS_MAX: usize = 4;
-
-/// One request to import rows.
-pub(super) struct Import<'a> {
-    pub(super) app: &'a App,
-    pub(super) call: &'a RequestContext,
-    pub(super) context: Context,
-    /// The scope of new people.
-    pub(super) home: Scope,
-    pub(super) is_check: bool,
-    pub(super) provider_calls: Semaphore,
-}
 
 /// Reads a row. After a bad cell it reads the row again without it, to find the others too.
 fn read<T>(

@@ -11,8 +11,24 @@ mod people;
 mod rides;
 pub mod table;
 
+use crate::App;
 use crate::http::Routes;
+use http_server::extractors::RequestContext;
 use http_server::routes;
+use proto::Scope;
+use proto::rpc::Context;
+use tokio::sync::Semaphore;
+
+/// One request to import rows.
+struct Import<'a> {
+    app: &'a App,
+    call: &'a RequestContext,
+    context: Context,
+    /// The scope of new people.
+    home: Scope,
+    is_check: bool,
+    provider_calls: Semaphore,
+}
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {

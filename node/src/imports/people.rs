@@ -4,8 +4,8 @@
 //! id of another system, or else their name and phone number. The last two are hashed, and not
 //! stored. As an `external_id`, they would hide a rider from sign-up and from bookings by SMS.
 
+use super::Import;
 use super::cells::{self, Balances, Reading, balances_text};
-use super::endpoints::Import;
 use crate::people::parties::check_city_exists;
 use crate::people::validate::{self, NewPerson};
 use crate::people::{brought, views};
@@ -16,10 +16,11 @@ use domain::rides::{driver, rider};
 use http_server::problem::Problem;
 use jiff::tz::TimeZone;
 use proto::code::{Code, Refusal};
+use proto::record::brought::Brought;
 use proto::record::command::Command;
 use proto::record::notifications::Private;
 use proto::record::payments::Signature;
-use proto::record::people::party::{Brought, Party, Rating};
+use proto::record::people::party::{Party, Rating};
 use proto::record::people::search::{FoundPerson, SearchText};
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::driver::Kyc;

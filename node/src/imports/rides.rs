@@ -3,8 +3,8 @@
 //! The usual fields of a booking have columns. The column `more` has any others as JSON, such as
 //! stops or a sponsor.
 
+use super::Import;
 use super::cells::{self, Reading};
-use super::endpoints::Import;
 use super::people::named_id;
 use crate::http::app_version::AppVersion;
 use crate::people::views::names;

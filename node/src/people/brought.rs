@@ -8,8 +8,8 @@ use http_server::problem::Problem;
 use proto::RiderId;
 use proto::code::{Code, Refusal};
 use proto::machine::Level;
+use proto::record::brought::Brought;
 use proto::record::payments::{Card, is_reference};
-use proto::record::people::party::Brought;
 
 /// Returns what a person brings who has nothing but these ratings.
 pub(crate) fn with_rating(

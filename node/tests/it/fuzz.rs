@@ -301,6 +301,9 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
         );
     }
     add("POST", format!("/v1/trips/{trip}/rating"), &r, json!({ "stars": 5 }));
+    add("POST", format!("/v1/trips/{trip}/avoid-rider"), &d, json!({ "avoid": false }));
+    let allow = json!({ "driver_id": driver, "avoid": false });
+    add("POST", format!("/v1/riders/{rider}/avoided-drivers"), &r, allow);
     add("POST", format!("/v1/trips/{trip}/safety-check"), &r, json!({ "safe": true }));
     let key = format!("{trip}@1.1");
     let copies = json!({ &trip: { &key: "AQIDBAUGBwgJ", format!("{key}+over"): "AQ" } });
@@ -391,6 +394,13 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     let corner = |lat: f64, lng: f64| json!({ "lat": lat, "lng": lng });
     let ring = [corner(40.70, -73.98), corner(40.70, -73.97), corner(40.71, -73.97)];
     let airport = json!({ "name": "airport", "ring": ring, "grace_s": 60, "refusals": 2 });
+    let border = json!({ "type": "Polygon", "coordinates": [[[0, 0], [1, 0], [1, 1], [0, 0]]] });
+    add("POST", "/v1/borders".into(), &nobody, border);
+    let cells =
+        json!({ "name": "Ada", "phone": "+14105550142", "rating": "4.5", "balance": "1.50" });
+    let import = json!({ "of": "riders", "check": false, "rows": [{ "line": 2, "cells": cells }] });
+    add("POST", "/v1/imports".into(), &nobody, import);
+    add("POST", "/v1/imports/table?of=riders".into(), &nobody, json!("name"));
     add("PUT", "/v1/zones".into(), &nobody, json!({ "version": 0, "zones": [airport] }));
     let own = json!({ "nodes": ["127.0.0.1:9"], "phones": ["https://one.example.com"] });
     let regions = json!({ "regions": { "1": own }, "cities": { "1": [1] } });

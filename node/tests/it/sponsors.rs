@@ -125,9 +125,11 @@ async fn a_rider_never_gets_an_avoided_driver_and_sees_only_their_own_wishes() {
     node.ping(&dee, TOWN).await;
     let booking = node.book(&ada, TOWN).await;
     node.accept(&farther).await;
-    let offers = node.events("topic=offer.*").await;
+    let offers = node.events("&topic=offers.created").await;
     let offered = |driver: &str| {
-        offers.iter().any(|it| it["booking_id"] == booking && it["data"]["driver_id"] == driver)
+        offers
+            .iter()
+            .any(|it| it["booking_id"] == booking && it["offers"][0]["driver_id"] == driver)
     };
     assert!(offered(&farther) && !offered(&dee), "{offers:?}");
     node.stop().await;

@@ -7,18 +7,21 @@ use testkit::booking_body;
 
 /// Fields that may be a `String`, by name or with their schema. Programs write them, or they must
 /// equal a value that the node knows.
-const NOT_TYPED_BY_PEOPLE: [&str; 4] = [
+const NOT_TYPED_BY_PEOPLE: [&str; 5] = [
     // Opaque values from an earlier response, a device or a provider.
     "cursor quote events.after backup_object.handle NewBackup.keys NewBackup.values NewDevice.token \
      DeviceSecret.code DeviceSecret.secret NewTrackerKey.secret SavedCard.setup \
-     LinkedPaymentAttempt.setup SignUpRedemption.code SignUpRedemption.secret",
+     LinkedPaymentAttempt.setup SignUpRedemption.code SignUpRedemption.secret BroughtCard.customer",
     // Codes and formats, each with its parser.
     "vehicle_type NewVehicle.type capabilities payment_method currency locale time_zone pickup_at app \
      live.box live.layers lookup.key return_url RegionPlace.nodes RegionPlace.phones",
+    // An import gives each cell the type of its column.
+    "ImportRow.cells",
     // Names of things that exist.
     "tenant person events.topic Extra.name NewRevocation.role NewRevocation.subject targetingKey",
     // Ids.
-    "driver_id rider_id rider_ids booking_id trip_id offer_id",
+    "driver_id rider_id rider_ids booking_id trip_id offer_id account_id list_drivers.external_id \
+     list_riders.external_id",
 ];
 
 /// Collects the fields, at any depth, that are a `String` and not on the list above.

@@ -14,6 +14,7 @@ pub use steps::{
     CarLocation, CodeRule, NewRoute, OfferEndCause, Stay, StepReport, TripRules, TripStep,
 };
 
+use super::brought::Brought;
 use super::events::sink::CursorMove;
 use super::logins::{Generation, LoginsChange, Person};
 use super::matching::queue::QueueStep;
@@ -22,7 +23,7 @@ use super::notifications::ContactsChange;
 use super::payments::{
     BalanceChange, Card, CashReceiver, Charge, Debit, Earning, Refunds, Returned, Signature,
 };
-use super::people::party::{Brought, Party, Tombstone};
+use super::people::party::{Party, Tombstone};
 use super::phone_backup::RideCopy;
 use super::pricing::fare::{Breakdown, Currency, Fare};
 use super::pricing::surge::SurgeTable;

@@ -3,6 +3,7 @@
 //! [`crate::codec`] says how a record gains a field.
 
 pub mod admin;
+pub mod brought;
 pub mod command;
 pub mod daybook;
 pub mod events;

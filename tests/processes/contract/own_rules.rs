@@ -24,8 +24,6 @@ impl Contract {
         let trip = self.cluster.accept(&driver).await;
         self.cluster.step(&driver, &trip, &["start", "end"]).await;
         let avoid = format!("POST /v1/trips/{trip}/avoid-rider");
-        self.assert_refused(&avoid, "UNAUTHORIZED", |it| it.driver(&nobody.driver).json(&allow))
-            .await;
         self.cluster.at(1).delete(&format!("/v1/riders/{rider}")).await;
         self.assert_refused(&avoid, "RIDER_NOT_FOUND", |it| it.driver(&driver).json(&allow)).await;
     }

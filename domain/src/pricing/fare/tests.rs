@@ -1,6 +1,6 @@
 use super::*;
 use proptest::prelude::*;
-use proto::record::pricing::fare::Extra;
+use proto::record::pricing::fare::{Currency, Extra};
 
 fn tariff() -> Tariff {
     Tariff {

@@ -21,7 +21,7 @@ const NEED_THE_DATABASE: &str = "booking booking_link booking_route bookings can
 
 /// The other operations that are compared. Most of the commands are refused for an old ride.
 const MAY_NEED_THE_DATABASE: &str = "abandon_refund active add_tip another_car \
-    answer_safety_check arrive books can_accept \
+    answer_safety_check arrive avoid_rider books can_accept \
     can_book cancel_booking cancel_trip change_booking driver end events follow_link itinerary \
     launch list_bookings list_drivers list_holds list_trips list_unpaid_payments locate no_show \
     object_to_bill offer_booking offers pause pay pay_share promised_bookings rate_trip \
@@ -44,7 +44,10 @@ const NOT_COMPARED: [(&str, &str); 7] = [
         "they show positions and other state of the present",
         "cars hotspots live meta nearby phone_backup place queue supply travel_times",
     ),
-    ("their records stay live", "driver_contact driver_notes logins rider_contact rider_notes"),
+    (
+        "their records stay live",
+        "driver_contact driver_notes export list_riders logins rider_contact rider_notes",
+    ),
     (
         "emergencies have a store of their own",
         "follow_incidents incident incident_trail incidents sos_settings",

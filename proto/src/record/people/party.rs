@@ -1,8 +1,7 @@
 //! Types that riders and drivers share.
 
 use crate::ids::{DriverId, RiderId};
-use crate::record::notifications::Private;
-use crate::record::payments::Card;
+
 use crate::record::reason::BanReason;
 use crate::slot::Slot;
 use crate::units::WallMs;
@@ -65,18 +64,6 @@ pub struct Profile {
     pub daily_allowance_minor: Option<u32>,
     /// The number of a driver's taxi licence.
     pub licence: Option<String>,
-}
-
-/// What a person brings from another system. It counts only if their registration creates them.
-/// Needs feature level 4.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Brought {
-    pub rating: Rating,
-    pub ban: Option<Ban>,
-    pub mail: Option<Private>,
-    /// Only riders have a tier and a card.
-    pub tier: u8,
-    pub card: Option<Card>,
 }
 
 /// The sum and number of the ratings that a party got, 1 to 5 stars each.

@@ -1,7 +1,7 @@
 //! Prices and charges. Money is in minor units of its currency (cents). Shares and multipliers are
 //! in basis points: 10,000 is one.
 
-use super::sponsor::{Sponsor, SponsorShare};
+use super::sponsor::Sponsor;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
@@ -251,6 +251,13 @@ impl Quote {
         self.agreed_minor
             .or(Some(self.tariff.fixed_minor).filter(|minor| *minor > 0 && !self.fixed_is_minimum))
     }
+}
+
+/// What a sponsor pays of a bill. Needs feature level 4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SponsorShare {
+    pub minor: u64,
+    pub parts: Breakdown,
 }
 
 /// A fare, line by line. The total is the subtotal, the tax, the extras and the tip, less the

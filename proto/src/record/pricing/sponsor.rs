@@ -1,6 +1,5 @@
 //! A sponsor pays a share of a ride: a company for its employee, or the firm itself as a promotion.
 
-use super::fare::Breakdown;
 use crate::ids::RiderId;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
@@ -13,13 +12,6 @@ pub struct Sponsor {
     /// The share of the price and the extras, from 1 to 100.
     pub share_pct: u8,
     pub max_minor: Option<u64>,
-}
-
-/// What a sponsor pays of a bill. Needs feature level 4.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SponsorShare {
-    pub minor: u64,
-    pub parts: Breakdown,
 }
 
 /// The right to book one sponsored ride. Of all vouchers with the same key, a rider can use only

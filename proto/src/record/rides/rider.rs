@@ -36,8 +36,8 @@ pub struct Rider {
     /// A rating that the driver's partition has not acknowledged yet.
     pub owed: Option<OwedRating>,
     pub card: Option<Card>,
-    /// The unpaid payments, oldest first. [`UNPAID_MAX`](crate::record::payments::UNPAID_MAX) bounds
-    /// them.
+    /// The unpaid payments, oldest first. [`UNPAID_MAX`](crate::record::payments::UNPAID_MAX)
+    /// bounds them.
     pub unpaid: Vec<Unpaid>,
     /// An outbox: the payments that were collected or reduced, until their drivers' partitions have
     /// acknowledged that. An entry stays for a moment, or as long as that partition is down.
