@@ -33,7 +33,7 @@ endpoints! {
     ChangeRider: RiderNotFound TooManyRevocations RecordChanged KeyReused;
     ChangeDriver: DriverNotFound TooManyRevocations DriverBusy RecordChanged KeyReused;
     AvoidDriver: RiderNotFound KeyReused;
-    AvoidRider: TripNotFound RiderNotFound;
+    AvoidRider: TripNotFound;
     ChangeRiderContacts: RiderNotFound KeyReused;
     ChangeDriverContacts: DriverNotFound KeyReused;
     Quote: BadCoordinate NotServed CityClosed RideTooLong;

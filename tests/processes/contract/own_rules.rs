@@ -20,11 +20,7 @@ impl Contract {
         self.assert_refused("POST /v1/bookings", "SPONSOR_EXPIRED", by_rider).await;
         let replace = format!("POST /v1/bookings/{}/replace", self.cluster.book(&rider, at).await);
         self.assert_refused(&replace, "SPONSOR_EXPIRED", by_rider).await;
-
-        let trip = self.cluster.accept(&driver).await;
-        self.cluster.step(&driver, &trip, &["start", "end"]).await;
-        let avoid = format!("POST /v1/trips/{trip}/avoid-rider");
-        self.cluster.at(1).delete(&format!("/v1/riders/{rider}")).await;
-        self.assert_refused(&avoid, "RIDER_NOT_FOUND", |it| it.driver(&driver).json(&allow)).await;
+        let cancel = replace.replace("/replace", "/cancel");
+        self.cluster.request(1, &cancel).rider(&rider).send().await.expect(200);
     }
 }
