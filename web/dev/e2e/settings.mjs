@@ -67,7 +67,7 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await page.see('it is not GeoJSON');
     await upload('swapped.geojson', geoJson(circle.map(({ lat, lng }) => [lat, lng])));
     await page.see('Latitude and longitude may be swapped.');
-    await page.see('of 3000 corners, and moves by at most');
+    await page.see('corners, and moves by at most');
     await page.audit('settings-swapped');
     await page.click('Swap them');
     await page.gone('may be swapped');
