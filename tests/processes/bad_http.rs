@@ -104,7 +104,7 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
         }
     }
     for what in [
-        "GET /v1/riders",
+        "PUT /v1/riders",
         "DELETE /v1/bookings",
         "PATCH /v1/riders",
         "POST /healthz",

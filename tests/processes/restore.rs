@@ -268,6 +268,8 @@ async fn an_erased_rider_is_not_in_the_restore_of_an_older_backup_and_no_file_ha
     );
     let mut consumer = Reader::new();
     consumer.read(&cluster).await;
+    // The driver's own event stays, because it says nothing about the rider.
+    consumer.events.retain(|event| event["event_type"] != "driver.duty_changed");
     assert_eq!(consumer.events.len(), 1, "{:?}", consumer.events);
     assert_eq!(consumer.events[0]["rider_id"], rider);
     fixture.at(&cluster, &["backup", "create", &folder]).await;

@@ -157,7 +157,9 @@ mod tests {
             let required = schema["required"].as_array().unwrap();
             // An erasure is about a rider or a driver, so it requires neither.
             let has_more = content.is_some_and(|content| content != "PersonErased");
-            assert_eq!(required.len() > 6, has_more, "{topic}: {required:?}");
+            let envelope = "event_id previous_event_id event_type timestamp booking_id city_id";
+            let is_content = |name: &Value| envelope.split(' ').all(|known| name != known);
+            assert_eq!(required.iter().any(is_content), has_more, "{topic}: {required:?}");
             let mut targets = BTreeSet::new();
             references(&schema, &mut targets);
             for target in targets {
