@@ -320,9 +320,11 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
     // After a change of its leader, a partition sends its last messages again.
     let topics = || -> Vec<String> {
         let inbox = inbox.lock();
-        assert!(inbox.taken.iter().all(|event| event["booking_id"] == booking));
+        let of_ride =
+            inbox.taken.iter().filter(|event| event["event_type"] != "driver.duty_changed");
+        assert!(of_ride.clone().all(|event| event["booking_id"] == booking));
         let mut known = BTreeSet::new();
-        let new = inbox.taken.iter().filter(|event| known.insert(event["event_id"].to_string()));
+        let new = of_ride.filter(|event| known.insert(event["event_id"].to_string()));
         new.map(|event| event["event_type"].as_str().unwrap().to_owned()).collect()
     };
     let ride = ["booking.created", "trip.created", "trip.started", "trip.completed"];
