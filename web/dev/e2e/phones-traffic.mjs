@@ -12,6 +12,8 @@ const { every_s, drive, ride } = JSON.parse(readFileSync(SCRIPT, 'utf8'));
 const STEPS = ['accept', 'arrive', 'start', 'end'];
 /** A stream of server-sent events lasts at least so many seconds. */
 const STREAM_S = 60;
+/** While no ride is under way, the rider's page reads their record and bookings at this interval. */
+const HOME_S = 10;
 /** An exchange of backups gets a copy, and confirms it. */
 const REQUESTS_PER_BACKUP = 2;
 
@@ -60,6 +62,8 @@ await scenario({}, async (stage) => {
     await rider.click('Book');
     for (const label of ['Accept', 'I have arrived', 'Start the ride']) await driver.click(label);
     await rider.see('On your way');
+    await rider.check();
+    const sentBeforeRide = rider.requests.length;
     const booking = `/v1/bookings/${(await stage.api('GET', `/v1/riders/${ada.id}`)).active_booking_id}`;
     await guest.open((await stage.api('POST', `${booking}/link`)).url);
     await guest.see('The ride is under way');
@@ -79,6 +83,9 @@ await scenario({}, async (stage) => {
     const meanIntervalMs = (pings.at(-1) - pings[0]) / (pings.length - 1);
     assert(meanIntervalMs > 2_000, `pings at ${pings}`);
     await driver.see(/\d min/);
+    await rider.check();
+    const readsOfRider = rider.requests.slice(sentBeforeRide).filter(({ url }) => url.includes(ada.id));
+    assert.deepEqual(readsOfRider, []);
     for (const label of ['End the ride', 'Confirm']) await driver.click(label);
     await driver.see('Your share');
     for (const page of [driver, rider]) await page.click('5 stars');
@@ -97,6 +104,7 @@ await scenario({}, async (stage) => {
         ...readsOf(ride),
         ...['quotes', 'bookings', 'trips/*/rating'].map((path) => `POST /v1/${path}`),
         ...times(periods(STREAM_S), 'GET /v1/bookings/*/stream'),
+        ...times(periods(HOME_S), ['GET /v1/riders/*', 'GET /v1/riders/*/bookings']).flat(),
     ]);
     // It reads before each stream and at its first event, and after the end, and after the note, which may
     // come twice.
