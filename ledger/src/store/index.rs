@@ -5,9 +5,11 @@ use super::{Batch, Pair, StoreError};
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::fs::{File, TryLockError};
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// sled's page cache, in bytes. The default is 1 GiB; the rides of the last hours fit into this.
 const CACHE_BYTES: u64 = 32 << 20;
@@ -15,6 +17,11 @@ const CACHE_BYTES: u64 = 32 << 20;
 /// indexed again at the next start.
 const FLUSH_INTERVAL_MS: u64 = 1_000;
 
+/// The file that sled locks.
+const LOCKED_FILE: &str = "db";
+/// How often and at which interval the lock is tried: for five seconds.
+const LOCK_TRIES_MAX: usize = 500;
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// The file that marks an index as damaged.
 const DAMAGED_MARKER_FILE: &str = "damaged";
 
@@ -81,6 +88,7 @@ impl SledIndex {
             let config = sled::Config::new().path(directory).cache_capacity(cache_bytes);
             Ok(config.flush_every_ms(Some(FLUSH_INTERVAL_MS)).open()?)
         };
+        wait_until_unlocked(directory)?;
         // sled panics over some damage that it could report.
         let is_sound = !directory.join(DAMAGED_MARKER_FILE).exists();
         let db = match is_sound.then(|| catch_unwind(AssertUnwindSafe(open))) {
@@ -147,7 +155,7 @@ impl IndexStore for SledIndex {
 
     fn discard(&self) {
         let marked = std::fs::write(self.directory.join(DAMAGED_MARKER_FILE), "")
-            .and_then(|()| std::fs::File::open(&self.directory)?.sync_all());
+            .and_then(|()| File::open(&self.directory)?.sync_all());
         if let Err(error) = marked {
             let directory = self.directory.display();
             tracing::error!(%directory, %error, "failed to mark index as corrupt, delete its directory");
@@ -157,6 +165,19 @@ impl IndexStore for SledIndex {
     fn close(&self) {
         self.db.write().take();
     }
+}
+
+/// Waits for the lock on an index. sled's threads keep it for a moment after the index was closed,
+/// and sled would then fail as it does for damage.
+fn wait_until_unlocked(directory: &Path) -> Result<(), StoreError> {
+    let Ok(file) = File::open(directory.join(LOCKED_FILE)) else { return Ok(()) };
+    for _ in 0..LOCK_TRIES_MAX {
+        match file.try_lock() {
+            Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_RETRY_DELAY),
+            Ok(()) | Err(TryLockError::Error(_)) => return Ok(()),
+        }
+    }
+    Err(StoreError::Io { doing: "lock an index", source: TryLockError::WouldBlock.into() })
 }
 
 /// Frees the pages that a batch with this many rows has replaced or evicted.
@@ -217,6 +238,20 @@ mod tests {
         }
         batch.delete(b"b2".into());
         index_store.write(batch).unwrap();
+    }
+
+    #[test]
+    fn an_index_that_is_still_locked_is_awaited_and_not_deleted() {
+        let directory = tempfile::tempdir().unwrap();
+        let first = SledIndex::open(directory.path()).unwrap();
+        filled(&first);
+        let second = std::thread::scope(|threads| {
+            let second = threads.spawn(|| SledIndex::open(directory.path()));
+            std::thread::sleep(10 * LOCK_RETRY_DELAY);
+            first.close();
+            second.join().unwrap().unwrap()
+        });
+        assert_eq!(second.get(b"c").unwrap(), Some(b"c".to_vec()));
     }
 
     fn keys(
