@@ -1,6 +1,7 @@
 //! Tests of texts and tables in the forms in which people save them.
 
 use crate::{Row, Table, TableError, read_text};
+use encoding_rs::{WINDOWS_1250, WINDOWS_1252, WINDOWS_1254};
 use std::io::{self, Read};
 
 const KNOWN: [&str; 2] = ["street_name", "km"];
@@ -46,9 +47,34 @@ fn a_single_accent_is_read_as_windows_1252() {
     let names =
         "São Zoë Muñoz Søren Åsa Straße José François Þór Éire Ìtalo Città Nº £5 Ærø Île Núñez";
     for name in names.split(' ') {
-        let text = format!("name,km\n{name},4\n");
+        let text = format!("name,km\n{}", format!("{name},4\n").repeat(30));
         let bytes: Vec<u8> = text.chars().map(|it| u8::try_from(it).unwrap()).collect();
         assert_eq!(read_text(bytes.as_slice()).unwrap(), text);
+    }
+}
+
+#[test]
+fn a_list_of_names_is_read_in_its_own_code_page() {
+    for (encoding, names) in [
+        (
+            WINDOWS_1250,
+            "Łukasz Paweł Michał Małgorzata Elżbieta Józef Grażyna Wiśniewski Wójcik Dąbrowski Zając Król",
+        ),
+        (
+            WINDOWS_1250,
+            "Jiří Tomáš Lukáš Věra Zdeněk Ondřej Kateřina Novák Dvořák Černý Kučera Němec",
+        ),
+        (
+            WINDOWS_1254,
+            "Ayşe İbrahim Hüseyin Barış Gülşen Çağla Yılmaz Şahin Çelik Doğan Öztürk Aydın",
+        ),
+        (
+            WINDOWS_1252,
+            "João José António Inês Luís Conceição André Sérgio Fátima Gonçalves Simões Sá",
+        ),
+    ] {
+        let text = names.replace(' ', ",4\n");
+        assert_eq!(read_text(&*encoding.encode(&text).0).unwrap(), text);
     }
 }
 

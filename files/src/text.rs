@@ -2,16 +2,19 @@
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs_rw::{DecodingReader, MalformedError};
+use std::collections::BTreeSet;
 use std::io::{self, BufReader, Chain, Cursor, ErrorKind, Read};
 
 /// The encoding is detected from this many bytes, which are some 15,000 rows of a table.
 const SAMPLE_BYTES: u64 = 1 << 20;
 /// The detector takes the top-level domain of a country as a hint. That of any Western one keeps it
-/// from taking a few accents of Windows-1252 for another Latin code page.
+/// from taking a few accents of Windows-1252 for another Latin code page. With this many
+/// different words with accents, the text tells its code page better than the hint.
 const WESTERN_DOMAIN: &[u8] = b"pt";
+const TELLING_WORDS_MIN: usize = 12;
 
-/// Reads UTF-8, UTF-16 with a byte order mark, or Windows-1252, and gives UTF-8 without such a
-/// mark. Bytes that do not fit the encoding of the first MiB are an error, and are never replaced.
+/// Reads UTF-8, UTF-16 with a byte order mark, or a code page, and gives UTF-8 without such a mark.
+/// Bytes that do not fit the encoding of the first MiB are an error, and are never replaced.
 #[derive(Debug)]
 pub struct Text<R: Read>(DecodingReader<BufReader<Chain<Cursor<Vec<u8>>, R>>>);
 
@@ -21,8 +24,11 @@ impl<R: Read> Text<R> {
         let length = input.by_ref().take(SAMPLE_BYTES).read_to_end(&mut sample)?;
         let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
         detector.feed(&sample, (length as u64) < SAMPLE_BYTES);
+        let words = sample.split(|byte| byte.is_ascii() && !byte.is_ascii_alphabetic());
+        let accented: BTreeSet<&[u8]> = words.filter(|word| !word.is_ascii()).collect();
+        let hint = (accented.len() < TELLING_WORDS_MIN).then_some(WESTERN_DOMAIN);
         // The decoder lets a byte order mark overrule the guess.
-        let decoder = detector.guess(Some(WESTERN_DOMAIN), Utf8Detection::Allow).new_decoder();
+        let decoder = detector.guess(hint, Utf8Detection::Allow).new_decoder();
         Ok(Self(DecodingReader::new(BufReader::new(Cursor::new(sample).chain(input)), decoder)))
     }
 }
