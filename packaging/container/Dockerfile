@@ -14,7 +14,7 @@ CMD ["node", "--config", "/etc/hansom/hansom.toml"]
 FROM docker.io/library/rust:1.100.1-bookworm AS compiler
 WORKDIR /source
 COPY . .
-RUN RUSTFLAGS='' cargo rustc --locked -p hansom --bin hansom --no-default-features \
+RUN cargo rustc --locked -p hansom --bin hansom --no-default-features \
         -- -C target-feature=+crt-static -C strip=symbols \
     && mv target/debug/hansom /hansom \
     && rm -r target \

@@ -2,7 +2,7 @@
 //! almost valid. A decoder must refuse it, or return a value that is equal after encoding and
 //! decoding it again. The seeds are the frozen bytes under `proto/fixtures`.
 //!
-//! `PROPTEST_CASES=1000000 cargo test --release --workspace fuzz` runs longer.
+//! `PROPTEST_CASES=1000000 cargo test --release fuzz` runs longer.
 #![expect(clippy::unwrap_used, reason = "helpers of a test may panic")]
 
 use fuzz::corrupted;

@@ -2,7 +2,7 @@
 //! runs in this process. Bodies are damaged as JSON and as bytes, and headers and paths as bytes.
 //! Each request must get a response that a client can rely on, and nothing in the node may panic.
 //!
-//! `PROPTEST_CASES=1000000 cargo test --release --workspace fuzz` runs a long search.
+//! `PROPTEST_CASES=1000000 cargo test --release fuzz` runs a long search.
 
 use crate::support::solo;
 use fuzz::corrupted;

@@ -11,12 +11,6 @@
 //! * [`clients`]: riders, drivers and probes, which send requests to any node.
 //! * [`invariants`]: what must be true of a run, one function for each invariant.
 
-#[cfg(not(any(tokio_unstable, doc)))]
-compile_error!(
-    "turmoil seeds tokio's own random choices only under --cfg tokio_unstable, and without that no \
-     seed replays: .cargo/config.toml sets it, but an exported RUSTFLAGS overrides that file"
-);
-
 #[cfg(not(target_os = "linux"))]
 compile_error!("the simulation needs Linux: it replaces libc's getrandom, so that a seed replays");
 

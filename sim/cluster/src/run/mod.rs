@@ -490,6 +490,17 @@ fn begin(seed: u64) {
 
 /// Creates an empty network that runs for at most this long.
 fn network(seed: u64, longest: Duration) -> turmoil::Sim<'static> {
+    #[expect(
+        clippy::assertions_on_constants,
+        reason = "other builds must still compile this crate"
+    )]
+    {
+        assert!(
+            cfg!(tokio_unstable),
+            "no seed replays without --cfg tokio_unstable: use `cargo sim` or `cargo t-sim`, and \
+             unset RUSTFLAGS, which would replace their flag"
+        );
+    }
     turmoil::Builder::new()
         .rng_seed(seed)
         .epoch(SystemTime::UNIX_EPOCH + libc_overrides::EPOCH)
