@@ -54,6 +54,7 @@ use tracing::debug;
 /// The interval of a cell's maintenance, in milliseconds. Each tick removes old entries, refreshes
 /// the availability of drivers, and checks whether the cell is still needed.
 const TICK_MS: u64 = 500;
+const TICK_PHASES: u64 = 10;
 
 /// How long a driver stays in the index after their last position update, in milliseconds. It is
 /// far above the maximum age that searches accept, so that drivers do not disappear and reappear.
@@ -138,10 +139,7 @@ impl Actor for SupplyActor {
     }
 
     fn started(&self, ctx: &Context<Self>) {
-        // Offset the ticks by a hash of the cell's id, so that hundreds of cells that are created
-        // together do not all tick at the same moment.
-        let phase_ms = frozen_hash(&self.cell.ring_key.to_be_bytes()) % TICK_MS;
-        ctx.send_after(Duration::from_millis(TICK_MS + phase_ms), Message::Tick);
+        ctx.send_after(Duration::from_millis(TICK_MS) + self.until_next_tick(), Message::Tick);
     }
 
     fn stopped(&mut self) {
@@ -226,7 +224,15 @@ impl SupplyActor {
         if is_unused {
             self.close_if(ctx, |state| state.is_empty(now));
         }
-        ctx.send_after(Duration::from_millis(TICK_MS), Message::Tick);
+        ctx.send_after(self.until_next_tick(), Message::Tick);
+    }
+
+    /// A hash of the cell's id chooses one of a few phases. So thousands of cells neither tick all
+    /// at once, nor wake the thread one by one.
+    fn until_next_tick(&self) -> Duration {
+        let phase = frozen_hash(&self.cell.ring_key.to_be_bytes()) % TICK_PHASES;
+        let shifted_ms = self.env.clock.mono().0 + phase * TICK_MS / TICK_PHASES;
+        Duration::from_millis(TICK_MS - shifted_ms % TICK_MS)
     }
 }
 
