@@ -66,9 +66,9 @@ impl LoadShedder {
                 return;
             }
             requeue().await;
-            // The probe may have waited for the next round, on each of the two threads. The rounds
-            // are a pace apart, so both waits together are one pace on average.
-            let pace_us = u64::try_from(pace.interval().as_micros()).unwrap_or(0);
+            // Each of the two threads may have slept, on average for half of its pace.
+            let slept = (pace.interval() + pace.interval_for_clients()) / 2;
+            let pace_us = u64::try_from(slept.as_micros()).unwrap_or(0);
             let waited_us = clock.precise_us().saturating_sub(sent_us).saturating_sub(pace_us);
             let view = membership.view();
             // A node with stuck workers never withdraws its request, but it loses its weight.

@@ -1,8 +1,8 @@
 //! The actors' client for requests to other actors, on this node or another.
 //!
 //! A *one-way* request needs no response and may be lost, such as a driver's new availability. A
-//! ride causes about seven. They are batched while the thread has other work, into one message for
-//! each node.
+//! ride causes about seven. They are batched into one message for each node, while the thread has
+//! other work, and on a busy node until the next round.
 
 use crate::env::Env;
 use crate::locate::DriverLocator;
@@ -112,6 +112,7 @@ impl Peers {
     }
 
     async fn flush_one_way(self: Arc<Self>) {
+        self.env.pace.next_round(&*self.env.clock).await;
         tokio::task::yield_now().await;
         let unsent = std::mem::take(&mut *self.unsent.lock());
         let mut by_node: BTreeMap<NodeId, (Vec<_>, usize)> = BTreeMap::new();

@@ -171,6 +171,10 @@ impl Store {
         idempotency: Option<Idempotency>,
         mut command: Command,
     ) -> Result<Entity, Refusal> {
+        // Rides under way come first. On a busy node, all other commands share frames and syncs.
+        if !matches!(command, Command::StepTrip { .. }) {
+            self.env.pace.next_round(&*self.env.clock).await;
+        }
         if let Some(check) = self.fencing.check(&mut command) {
             check.await?;
         }
@@ -207,7 +211,7 @@ impl Store {
         let outcome: Outcome = codec::decode(&committed.outcome).map_err(malformed)?;
         let outcome = match outcome {
             Err(Code::BookingNotFound | Code::TripNotFound) => {
-                self.respond_from_history(committed.at, proposal).await?
+                Box::pin(self.respond_from_history(committed.at, proposal)).await?
             }
             outcome => outcome,
         };

@@ -1,22 +1,17 @@
-//! Adaptive batching. A busy node's threads work in rounds, and the *pace* is the minimum interval
-//! between two rounds.
+//! Adaptive batching. Waking a thread, a system call, a sync and a cold cache cost nearly the same
+//! for one command as for fifty. So a busy node lets work collect for some milliseconds, as network
+//! cards do with their interrupts, and databases with their logs (group commit). A quiet node never
+//! waits, even on a busy machine.
 //!
-//! Waking a thread, a system call, a sync and a cold cache cost nearly the same for one command as
-//! for fifty. So a node that is short of CPU lets work collect for some milliseconds. Network cards
-//! do the same with their interrupts (adaptive interrupt coalescing), and databases with their logs
-//! (group commit).
-//!
-//! The pace is the smaller of two intervals:
-//!
-//! * The *needed* pace grows while the node's threads wait for a core, and shrinks while they do
-//!   not (an integral controller). Where that wait is not measured, as in a simulation, it stays at
-//!   the maximum.
-//! * The *useful* pace grows with the load that batching makes cheaper: log entries, and positions
-//!   from drivers' WebSockets. So a quiet node does not wait, even on a busy machine. Positions
-//!   from gateways do not count, because they already arrive in batches.
-//!
-//! A pace delays work, and never reorders it.
+//! * Work that can wait goes on in *rounds*: one-way requests, entries for followers that a commit
+//!   does not need, and all commands except the steps of trips.
+//! * While threads wait for a core, they also sleep between two bursts of work, for the *pace*.
+//!   That delays everything, so the pace grows only while the shortage lasts (an integral
+//!   controller). Where the wait is not measured, as in a simulation, it depends on the load alone.
+//! * The threads for clients also have a pace if they serve many drivers' WebSockets, each of which
+//!   would wake them once a second. Positions from gateways already arrive in batches.
 
+use proto::units::Clock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -33,18 +28,17 @@ const SOCKETS_PER_ENTRY: u32 = 2;
 /// The rate of log entries is a moving average over about this many milliseconds, so that a short
 /// burst does not start batching.
 const AVERAGING_WINDOW_MS: u64 = 1_000;
-/// The batching interval of a busy node with CPU to spare, in microseconds. A shorter interval
-/// collects too little work to be worth the sleep.
-const NEEDED_MIN_US: u64 = 6_000;
+/// The threads for clients sleep a millisecond for each this many sockets, up to the limit below.
+const SOCKETS_PER_MS: u32 = 500;
+const SOCKETS_PACE_MAX_MS: u32 = 6;
 /// The share of their time that threads may wait for a CPU core before the batching interval grows,
-/// in percent.
-const CPU_WAIT_TARGET_PCT: u64 = 20;
+/// in percent. With a shorter wait, a pace costs much latency and saves no CPU.
+const CPU_WAIT_TARGET_PCT: u64 = 40;
 /// Each measurement of CPU wait changes the batching interval by (wait - target) / this divisor.
-/// For example, waiting 400 ms in one second, against a target of 200 ms, adds 10 ms.
+/// For example, waiting 600 ms in one second, against a target of 400 ms, adds 10 ms.
 const GAIN_DIVISOR: u64 = 20;
 
-/// A node's adaptive batching interval. Clones share the same value. `Pace::default()` always has
-/// the interval 0.
+/// How long a node lets work collect. Clones share the same value. `Pace::default()` never waits.
 #[derive(Debug, Clone, Default)]
 pub struct Pace(Arc<PaceState>);
 
@@ -70,14 +64,48 @@ impl Pace {
         Self(Arc::new(PaceState { max_us, needed_us: max_us.into(), ..PaceState::default() }))
     }
 
-    /// Returns the current minimum time between two batches.
-    pub fn interval(&self) -> Duration {
-        let PaceState { max_us, needed_us, entries_per_s, open_sockets } = &*self.0;
+    /// Returns true if the node has enough work to batch it.
+    pub fn is_busy(&self) -> bool {
+        self.useful_us() > 0
+    }
+
+    /// Returns the longest pace that the load justifies, in microseconds.
+    fn useful_us(&self) -> u64 {
+        let PaceState { max_us, entries_per_s, open_sockets, .. } = &*self.0;
         let rate = entries_per_s.load(Ordering::Relaxed)
             + open_sockets.load(Ordering::Relaxed) / SOCKETS_PER_ENTRY;
         let above_quiet = rate.clamp(QUIET_PER_S, BUSY_PER_S) - QUIET_PER_S;
-        let useful_us = max_us * u64::from(above_quiet) / u64::from(BUSY_PER_S - QUIET_PER_S);
-        Duration::from_micros(useful_us.min(needed_us.load(Ordering::Relaxed)))
+        max_us * u64::from(above_quiet) / u64::from(BUSY_PER_S - QUIET_PER_S)
+    }
+
+    /// Waits for the next round if the node is busy. That takes up to half of the longest pace.
+    pub async fn next_round(&self, clock: &dyn Clock) {
+        self.next_multiple(self.0.max_us / 2, clock).await;
+    }
+
+    /// Waits for the next of every four rounds if the node is busy.
+    pub(crate) async fn next_long_round(&self, clock: &dyn Clock) {
+        self.next_multiple(self.0.max_us * 2, clock).await;
+    }
+
+    /// All who wait get the same deadline, so that one timer wakes them together.
+    async fn next_multiple(&self, period_us: u64, clock: &dyn Clock) {
+        if self.is_busy() {
+            let left_us = period_us - clock.precise_us() % period_us;
+            tokio::time::sleep(Duration::from_micros(left_us)).await;
+        }
+    }
+
+    /// Returns the pace that a shortage of CPU calls for.
+    pub fn interval(&self) -> Duration {
+        Duration::from_micros(self.useful_us().min(self.0.needed_us.load(Ordering::Relaxed)))
+    }
+
+    /// Returns the pace of the threads that serve clients.
+    pub fn interval_for_clients(&self) -> Duration {
+        let sockets = self.0.open_sockets.load(Ordering::Relaxed);
+        let for_sockets_us = 1_000 * u64::from((sockets / SOCKETS_PER_MS).min(SOCKETS_PACE_MAX_MS));
+        self.interval().max(Duration::from_micros(for_sockets_us.min(self.0.max_us)))
     }
 
     /// Records that a thread was ready but had no core for `waited_us` of the last `elapsed_us`
@@ -85,7 +113,7 @@ impl Pace {
     pub fn record_cpu_wait(&self, waited_us: u64, elapsed_us: u64) {
         let target_us = elapsed_us * CPU_WAIT_TARGET_PCT / 100;
         let raised_us = self.0.needed_us.load(Ordering::Relaxed) + waited_us / GAIN_DIVISOR;
-        let needed_us = raised_us.saturating_sub(target_us / GAIN_DIVISOR).max(NEEDED_MIN_US);
+        let needed_us = raised_us.saturating_sub(target_us / GAIN_DIVISOR);
         // If two threads get here at once, one sample is lost. The next ones make up for it.
         self.0.needed_us.store(needed_us.min(self.0.max_us), Ordering::Relaxed);
     }
@@ -135,9 +163,27 @@ mod tests {
         pace.set_open_sockets(5);
         assert_eq!(after(90, 100), 0, "a quiet node on a busy machine");
         pace.set_open_sockets(5_000);
-        assert_eq!(after(0, 30), 6, "a busy node with cores to spare");
-        assert_eq!(after(CPU_WAIT_TARGET_PCT + 20, 10), 16);
-        assert_eq!(after(CPU_WAIT_TARGET_PCT, 100), 16);
+        assert_eq!(after(0, 30), 0, "a busy node with cores to spare");
+        assert_eq!(pace.interval_for_clients().as_millis(), 6, "its sockets are read in batches");
+        assert_eq!(after(CPU_WAIT_TARGET_PCT + 20, 10), 10);
+        assert_eq!(after(CPU_WAIT_TARGET_PCT, 100), 10);
         assert_eq!(after(90, 10), 20);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_busy_node_waits_for_a_round_and_all_its_work_goes_on_together() {
+        let (pace, clock) =
+            (Pace::with_max_ms(20), samples::clock::TokioClock::starting_at(proto::WallMs(0)));
+        let began = clock.mono();
+        let goes_on_at = async |after_ms| {
+            tokio::time::sleep(Duration::from_millis(after_ms)).await;
+            pace.next_round(&clock).await;
+            clock.mono().since(began)
+        };
+        assert_eq!(goes_on_at(3).await, 3);
+        pace.record_applied(1_000, 1_000);
+        assert_eq!(tokio::join!(goes_on_at(0), goes_on_at(6), goes_on_at(8)), (10, 10, 20));
+        pace.next_long_round(&clock).await;
+        assert_eq!(clock.mono().since(began), 40);
     }
 }

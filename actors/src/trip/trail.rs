@@ -77,7 +77,7 @@ impl Actor for TrailActor {
                     let now = self.env.clock.mono();
                     // Busy partitions, and all those of a busy node, flush at the same moment. So
                     // they share frames and syncs.
-                    let is_busy = !self.env.pace.interval().is_zero()
+                    let is_busy = self.env.pace.is_busy()
                         || self.flushed_at.is_some_and(|at| now.since(at) < FLUSH_INTERVAL_MS);
                     let wait = if is_busy {
                         self.env.clock.wall().until_next_multiple(FLUSH_INTERVAL_MS)

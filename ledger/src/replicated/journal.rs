@@ -3,9 +3,8 @@
 //! does it report them as durable, in order. Nothing is reordered, so a vote is never durable
 //! before an entry that was queued ahead of it.
 //!
-//! A busy node works in rounds; see [`Pace`]. After the first write of a round, the writer waits
-//! for a part of the pace. So the whole round shares one sync (group commit), which ends before the
-//! next round.
+//! While the node's threads have a [`Pace`], the writer waits for a part of it after the first
+//! write. So all writes of one burst share a sync (group commit), which ends before the next burst.
 
 use super::seeded_bugs::{SeededBug, SeededBugs};
 use crate::pace::Pace;
@@ -54,6 +53,15 @@ enum WriterJob {
     /// Makes the writer follow a pace from now on.
     Pace(Pace),
     Stop(oneshot::Sender<()>),
+}
+
+impl WriterJob {
+    /// Drops a job that no writer will take. A write learns that it has failed.
+    fn fail(self) {
+        if let Self::Write { done: Some(done), .. } = self {
+            done(Err(JournalFailed));
+        }
+    }
 }
 
 /// Reads the store. An error stops the journal.
@@ -140,6 +148,25 @@ impl Journal {
         (Self { queue, failed, counts }, writer, jobs)
     }
 
+    /// Returns a queue that hands its jobs to the writer only when the current runtime has no other
+    /// task to run. The groups append one after the other, so the writer would otherwise sync for
+    /// the first of them alone.
+    pub(crate) fn with_batched_handover(self) -> Self {
+        let (queue, mut jobs) = mpsc::channel::<WriterJob>(QUEUED_WRITES_MAX);
+        let writer = self.queue;
+        tokio::spawn(async move {
+            while let Some(first) = jobs.recv().await {
+                tokio::task::yield_now().await;
+                let mut next = Some(first);
+                while let Some(job) = next {
+                    writer.send(job).await.unwrap_or_else(|unsent| unsent.0.fail());
+                    next = jobs.try_recv().ok();
+                }
+            }
+        });
+        Self { queue, ..self }
+    }
+
     /// Makes the writer wait for further writes while there is a pace.
     pub(crate) async fn set_pace(&self, pace: Pace) -> Result<(), JournalFailed> {
         self.queue.send(WriterJob::Pace(pace)).await.map_err(|_| JournalFailed)
@@ -148,11 +175,7 @@ impl Journal {
     /// Queues a write and returns. Calls `done` once the write is durable or has failed.
     pub async fn write(&self, batch: Batch, done: WriteCallback) {
         let job = WriterJob::Write { batch, done: Some(done) };
-        if let Err(mpsc::error::SendError(WriterJob::Write { done: Some(done), .. })) =
-            self.queue.send(job).await
-        {
-            done(Err(JournalFailed));
-        }
+        self.queue.send(job).await.unwrap_or_else(|unsent| unsent.0.fail());
     }
 
     /// Queues a lazy write and returns.
@@ -305,13 +328,7 @@ impl<S: Store> Writer<S> {
             }
             if written.is_err() {
                 while let Ok(job) = jobs.try_recv() {
-                    match job {
-                        WriterJob::Write { done: Some(done), .. } => done(Err(JournalFailed)),
-                        WriterJob::Write { done: None, .. }
-                        | WriterJob::Read(_)
-                        | WriterJob::Pace(_) => {}
-                        WriterJob::Stop(told) => stops.push(told),
-                    }
+                    if let WriterJob::Stop(told) = job { stops.push(told) } else { job.fail() }
                 }
                 break;
             }
@@ -408,6 +425,28 @@ mod tests {
         assert_eq!(journal.write_through(put("b")).await, Err(JournalFailed));
         assert_eq!(journal.write_through(put("c")).await, Err(JournalFailed));
         journal.failed().await;
+    }
+
+    #[tokio::test]
+    async fn writes_of_tasks_that_wake_each_other_share_a_sync() {
+        let disk = MemoryDisk::default();
+        let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
+        let journal = journal.with_batched_handover();
+        let queue = journal.clone();
+        let one_after_the_other = tokio::spawn(async move {
+            let mut writes = Vec::new();
+            for key in ["a", "b", "c"] {
+                let queue = queue.clone();
+                writes.push(tokio::spawn(async move { queue.start_write(put(key)).await }).await);
+            }
+            writes
+        });
+        for write in one_after_the_other.await.unwrap() {
+            assert_eq!(write.unwrap().durable().await, Ok(()));
+        }
+        assert_eq!(disk.syncs(), 1);
+        journal.stop().await;
+        assert_eq!(journal.write_through(put("d")).await, Err(JournalFailed));
     }
 
     /// A store whose database panics at the first write.

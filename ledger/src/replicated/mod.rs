@@ -19,6 +19,7 @@
 //! | `cluster_changes` | requests to group 0: documents, split cells |
 //! | `leader_hints` | the probable leader of a group |
 //! | `lag`, `in_sync` | how far a replica is behind, and whether it counts as healthy |
+//! | `spares` | which followers get entries in batches, because a commit does not need them |
 //! | `readiness` | whether this node's replicas are current enough for new clients |
 //! | `redundancy` | whether each group has a quorum, or all its voters |
 //! | `shared` | what the modules above share |
@@ -66,6 +67,7 @@ pub(crate) mod rollback;
 mod seeded_bugs;
 mod settings;
 mod shared;
+mod spares;
 mod state;
 mod stats;
 mod tasks;

@@ -106,7 +106,7 @@ async fn read_stores<S: Store>(
     simulated: Option<Duration>,
     settings: &Settings,
 ) -> Result<(StoredState, Journal, Journal), OpenReplicatedError> {
-    Ok(match simulated {
+    let (found, journal, snapshot_journal) = match simulated {
         Some(sync_takes) => {
             let found = load_stored_state(&log, &shelf, index_store, Workers::Inline)?;
             let journal = Journal::on_task(log, sync_takes, settings.seeded_bugs);
@@ -124,7 +124,8 @@ async fn read_stores<S: Store>(
             let journal = on_thread("journal", log, settings.sync_delay)?;
             (found, journal, on_thread("snapshots", shelf, Duration::ZERO)?)
         }
-    })
+    };
+    Ok((found, journal.with_batched_handover(), snapshot_journal))
 }
 
 /// Stores the first entry of each group that an initial node holds, before any replica starts.
@@ -189,6 +190,7 @@ impl Replicated {
         let Parts { peers, live_nodes: living, new_machine, .. } = parts;
         let (found, journal, snapshot_journal) =
             read_stores(log, shelf, index_store, simulated, &settings).await?;
+
         journal.set_pace(settings.pace.clone()).await.map_err(|_| OpenReplicatedError::Journal)?;
         let StoredState { metadata, has_begun, mut is_joining, writes, witnessed, .. } = found;
         let StoredState { logs: mut tails, loaded_snapshots: kept, files, .. } = found;
@@ -233,9 +235,11 @@ impl Replicated {
         let run = settings.seed as u32;
         let rollback =
             RollbackDetector::new(run, writes, journal.clone(), clock.clone(), witnessed);
+        let (pace, tasks) = (settings.pace.clone(), monitor.clone());
+        let sender = PeerSender::new(node, disk, rollback, peers, pace, clock.clone(), tasks);
         let core = Arc::new(Shared {
             deps,
-            sender: PeerSender::new(node, disk, rollback, peers, monitor.clone()),
+            sender,
             documents_index: documents_index(&tails, &settings),
             settings,
             member,
@@ -432,7 +436,7 @@ impl Replicated {
             None => {
                 let left = self.0.removed_logs().remove(&group);
                 let (log, store) = self.log_and_store(group, left.unwrap_or_default());
-                self.start_replica(group, log, store).await
+                Box::pin(self.start_replica(group, log, store)).await
             }
         }
     }

@@ -144,6 +144,8 @@ pub(super) struct Cluster {
     pub(super) index_store: BTreeMap<NodeId, Arc<MemoryIndex>>,
     /// The zones of nodes that have one.
     pub(super) zones: BTreeMap<NodeId, String>,
+    /// The pace of the nodes that start from now on.
+    pub(super) pace: crate::Pace,
 }
 
 type Build = (Level, fn(GroupId) -> Box<dyn StateMachine>);
@@ -177,6 +179,7 @@ impl Cluster {
             builds: BTreeMap::new(),
             index_store: BTreeMap::new(),
             zones: BTreeMap::new(),
+            pace: crate::Pace::default(),
             initial,
         };
         cluster.bootstrap().await;
@@ -270,6 +273,7 @@ impl Cluster {
         settings.zone = self.zones.get(&node).cloned().unwrap_or_default();
         settings.seeded_bugs = self.seeded_bugs;
         settings.retention = self.retention;
+        settings.pace = self.pace.clone();
         let build = self.builds.get(&node).copied();
         let (level, machine) = build.unwrap_or(self.build);
         settings.level = level;

@@ -18,6 +18,7 @@ mod offload;
 mod random_faults;
 mod recovery;
 mod removed;
+mod spares;
 mod splits;
 mod torn_writes;
 pub(crate) mod toy;

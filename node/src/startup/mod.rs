@@ -168,7 +168,8 @@ pub fn run(args: Args) -> ExitCode {
     }
     let log_format = config.log_format;
     let pace = Pace::with_max_ms(config.limits.pace_max_ms);
-    match threads::start_paced_threads("work", config.limits.threads(), pace.clone()) {
+    let count = config.limits.threads();
+    match threads::start_paced_threads("work", count, pace.clone(), Pace::interval_for_clients) {
         Ok(work) => work.block_on(Box::pin(run_on_threads(args, config, pace))),
         Err(error) => report_fatal_error(log_format, &StartError::PriorityThreads(error), 1),
     }

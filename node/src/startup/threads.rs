@@ -37,30 +37,31 @@ fn runtime_builder(name: &str) -> Builder {
     builder
 }
 
-/// Starts threads that work in rounds while there is a pace. A thread that has nothing more to do
-/// sleeps until the next round is due. Nothing wakes it meanwhile, so other threads need no system
-/// call to give it work. Then one `epoll_wait` collects all sockets that have become ready.
+/// Starts threads that work in bursts while `interval` returns a pace. A thread that has nothing
+/// more to do sleeps until the next burst is due. Nothing wakes it meanwhile, so other threads need
+/// no system call to give it work. Then one `epoll_wait` collects all sockets that are ready.
 pub(super) fn start_paced_threads(
     name: &str,
     count: NonZeroUsize,
     pace: Pace,
+    interval: fn(&Pace) -> Duration,
 ) -> io::Result<Runtime> {
     let clock = SystemClock::new();
-    let round_began_us = AtomicU64::new(0);
+    let burst_began_us = AtomicU64::new(0);
     let cpu_waits = CpuWaits { pool_size: count.get() as u64, samples: Mutex::default() };
-    let wait_for_next_round = move || {
+    let wait_for_next_burst = move || {
         cpu_waits.report(&pace, clock.precise_us());
-        let interval = pace.interval();
+        let interval = interval(&pace);
         if interval.is_zero() {
             return;
         }
-        let lasted_us = clock.precise_us().saturating_sub(round_began_us.load(Ordering::Relaxed));
+        let lasted_us = clock.precise_us().saturating_sub(burst_began_us.load(Ordering::Relaxed));
         thread::sleep(interval.saturating_sub(Duration::from_micros(lasted_us)));
-        round_began_us.store(clock.precise_us(), Ordering::Relaxed);
+        burst_began_us.store(clock.precise_us(), Ordering::Relaxed);
         // A thread that finds tasks waiting does not look at its sockets, unless a task yields.
         tokio::spawn(tokio::task::yield_now());
     };
-    runtime_builder(name).worker_threads(count.get()).on_thread_park(wait_for_next_round).build()
+    runtime_builder(name).worker_threads(count.get()).on_thread_park(wait_for_next_burst).build()
 }
 
 /// Measures how long the threads of a pool wait for a core.
@@ -118,7 +119,12 @@ impl PriorityThreads {
     /// which is rarely busy gets one soon.
     pub fn dedicated(pace: Pace) -> io::Result<Self> {
         Ok(Self {
-            runtime: Some(start_paced_threads("urgent", NonZeroUsize::MIN, pace.clone())?),
+            runtime: Some(start_paced_threads(
+                "urgent",
+                NonZeroUsize::MIN,
+                pace.clone(),
+                Pace::interval,
+            )?),
             pace,
         })
     }

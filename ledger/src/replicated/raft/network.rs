@@ -1,6 +1,7 @@
 //! The Raft library's network. Messages of many groups to one peer share a frame. A snapshot is
 //! sent in parts on a separate connection.
 
+use crate::pace::Pace;
 use crate::peers::{FRAME_BYTES_MAX, Lane, Peers};
 use crate::replicated::disk_monitor::DiskMonitor;
 use crate::replicated::messages::{Body, Frame, Kind, LedgerResponse, Part, RaftRequest};
@@ -8,6 +9,7 @@ use crate::replicated::raft::format::{self, Format};
 use crate::replicated::raft::types::{Entry, Snapshot, Types, Vote};
 use crate::replicated::rollback::{RollbackDetector, Stamp};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
+use crate::replicated::spares::Spares;
 use crate::replicated::state::archive::Archive;
 use crate::replicated::state::segment_files::{PROGRESS_INTERVAL_SEGMENTS, Segments};
 use crate::replicated::state::snapshot::StateSnapshot;
@@ -25,6 +27,7 @@ use openraft::raft::{
 };
 use openraft::{EmptyNode, EntryPayload, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
+use proto::units::Clock;
 use proto::{GroupId, NodeId, codec};
 use std::collections::BTreeMap;
 use std::future::{Future, ready};
@@ -45,6 +48,8 @@ const MESSAGES_BYTES: usize = FRAME_BYTES_MAX / 2;
 const APPEND_BYTES: usize = MESSAGES_BYTES / 2;
 /// The largest command, in bytes. An entry must fit in a frame.
 pub(crate) const COMMAND_BYTES_MAX: usize = APPEND_BYTES;
+/// An append with this many entries is a batch already.
+const LONG_APPEND_ENTRIES: usize = 64;
 /// Time limit for the reply to a frame.
 const FRAME_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Time limit for the reply to a part of a snapshot.
@@ -65,6 +70,9 @@ pub(crate) struct PeerSender {
     disk: DiskId,
     pub(crate) rollback: RollbackDetector,
     pub(crate) disk_monitor: DiskMonitor,
+    pub(crate) spares: Spares,
+    pace: Pace,
+    clock: Arc<dyn Clock>,
     peers: Arc<dyn Peers>,
     queues: Mutex<BTreeMap<(NodeId, bool), mpsc::Sender<OutgoingMessage>>>,
     snapshots: Semaphore,
@@ -85,6 +93,8 @@ impl PeerSender {
         disk: DiskId,
         rollback: RollbackDetector,
         peers: Arc<dyn Peers>,
+        pace: Pace,
+        clock: Arc<dyn Clock>,
         monitor: TaskMonitor,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -92,6 +102,9 @@ impl PeerSender {
             disk,
             rollback,
             disk_monitor: DiskMonitor::default(),
+            spares: Spares::default(),
+            pace,
+            clock,
             peers,
             queues: Mutex::default(),
             snapshots: Semaphore::new(SNAPSHOT_CONCURRENCY),
@@ -109,7 +122,7 @@ impl PeerSender {
         let mut queues = self.queues.lock();
         let queue = queues.entry((to, urgent)).or_insert_with(|| {
             let (queue, queued) = mpsc::channel(QUEUED_MESSAGES_MAX);
-            let sending = Arc::clone(self).send_frames(to, queued);
+            let sending = Arc::clone(self).send_frames(to, urgent, queued);
             tokio::spawn(self.monitor.must_not_panic("messages to replicas", sending));
             queue
         });
@@ -132,7 +145,12 @@ impl PeerSender {
     }
 
     /// Packs queued messages into frames until all senders are gone.
-    async fn send_frames(self: Arc<Self>, to: NodeId, mut queue: mpsc::Receiver<OutgoingMessage>) {
+    async fn send_frames(
+        self: Arc<Self>,
+        to: NodeId,
+        urgent: bool,
+        mut queue: mpsc::Receiver<OutgoingMessage>,
+    ) {
         let out = Arc::new(Semaphore::new(FRAMES_IN_FLIGHT_MAX));
         while let Some(first) = queue.recv().await {
             let Ok(room) = Arc::clone(&out).acquire_owned().await else { return };
@@ -151,9 +169,15 @@ impl PeerSender {
             }
             let sender = Arc::clone(&self);
             tokio::spawn(async move {
+                let sent_at = sender.clock.mono();
                 let reply = sender
                     .call(to, Lane::Consensus, FRAME_TIMEOUT, Body::RaftRequest(requests))
                     .await;
+                if !urgent {
+                    let took = Duration::from_millis(sender.clock.mono().since(sent_at));
+                    let took = if reply.is_ok() { took } else { FRAME_TIMEOUT };
+                    sender.spares.record_round_trip(to, took);
+                }
                 let responses = match reply {
                     Ok(LedgerResponse::Responses(responses))
                         if responses.len() == waiting.len() =>
@@ -350,6 +374,12 @@ impl RaftNetworkV2<Types> for Client {
             let urgent = self.urgent;
             tokio::spawn(async move { sender.send(to, urgent, request).await });
             return Ok(Ok(rpc.last_log_id()));
+        }
+        // A follower that catches up gets long appends, and waiting would only slow it down.
+        if (1..LONG_APPEND_ENTRIES).contains(&rpc.entries.len())
+            && self.sender.spares.contains(self.group, self.to)
+        {
+            self.sender.pace.next_long_round(&*self.sender.clock).await;
         }
         self.request(Kind::Append, &rpc, &option).await
     }

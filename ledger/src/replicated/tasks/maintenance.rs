@@ -126,6 +126,9 @@ impl Replicated {
                     here.replica.send_heartbeat().await;
                 }
             }
+            if beat.is_multiple_of(2) {
+                self.choose_spares(&leading, &memory);
+            }
             let leads = |group: &GroupId| leading.iter().any(|here| here.replica.group == *group);
             memory.leads_since.retain(|group, _| leads(group));
             memory.last_progress.retain(|group, _| leads(group));
@@ -178,8 +181,22 @@ impl Replicated {
         let has_news = memory.announced.insert(here.replica.group, applied) != Some(applied);
         let last_beat = Duration::from_millis(timers.heartbeat_ms * 3 / 2);
         beat.is_multiple_of(2)
-            || has_news && pace.interval().is_zero()
+            || has_news && !pace.is_busy()
             || !here.replica.silent_members(last_beat).is_empty()
+    }
+
+    /// Chooses the followers that get entries in batches. Group 0 has none, because each node
+    /// decides by its own replica of that group. Nor has a group that is about to be handed over,
+    /// because it accepts no command until its next leader has all entries.
+    fn choose_spares(&self, leading: &[&Arc<LocalReplica>], memory: &MaintenanceState) {
+        let Settings { timers, pace, .. } = &self.0.settings;
+        let missed_beat = Duration::from_millis(3 * timers.heartbeat_ms);
+        let batches = pace.is_busy() && !self.has_resigned();
+        let groups = (leading.iter().map(|here| &here.replica))
+            .filter(|it| batches && it.group != CLUSTER_GROUP)
+            .filter(|it| !memory.successors.contains_key(&it.group))
+            .map(|it| (it.group, it.members(), it.silent_members(missed_beat)));
+        self.0.sender.spares.choose(self.0.me(), groups);
     }
 
     /// Publishes the state of group 0 if it may have changed.

@@ -14,8 +14,9 @@ pub struct Limits {
     pub threads: Option<u16>,
 
     /// Longest time for which a node that is short of CPU lets work collect, in milliseconds, 0
-    /// to 30. A change takes four to five times as long. With CPU to spare a busy node waits 6 ms,
-    /// and a quiet node never waits.
+    /// to 30. A change then takes four to five times as long. With CPU to spare, a busy node
+    /// delays commands other than the steps of trips by up to half of it, and reads many drivers'
+    /// sockets only every 6 ms. A quiet node never waits.
     #[arg(long, env = "HANSOM_PACE_MAX_MS", default_value_t = ledger::Pace::DEFAULT_MAX_MS, value_name = "MS", value_parser = clap::value_parser!(u8).range(..=30))]
     pub pace_max_ms: u8,
 

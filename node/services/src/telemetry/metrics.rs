@@ -402,7 +402,7 @@ impl Default for Metrics {
                 "positions_shed",
                 "Lookups of riders' cars that were skipped because of overload",
             ),
-            pace_seconds: new(r, "pace_seconds", "Time for which work collects, to save CPU"),
+            pace_seconds: new(r, "pace_seconds", "Time that threads sleep while CPU is short"),
             token_keys_age_seconds: new(
                 r,
                 "token_keys_age_seconds",
