@@ -76,7 +76,9 @@ async fn the_mails_of_a_tenant_wait_for_its_login_delay_no_others_and_outlast_it
     let platform = firm.platform_operator();
     let tenants = json!({ "amber": { "number": 1 }, "birch": { "number": 2 } });
     platform.set_document("tenants", 0, &tenants).await.ok();
-    until("mails are sent", async || platform.get("/v1/sinks/mail").await.status == 200).await;
+    for sink in ["/v1/sinks/mail", "/v1/sinks/mail.birch"] {
+        until("mails are sent", async || platform.get(sink).await.status == 200).await;
+    }
     let ride_in = async |city: u16, tenant: &str| {
         let document = json!({
             "tenant": tenant, "name": tenant, "currency": "USD", "languages": ["en"], "time_zone": "UTC",
