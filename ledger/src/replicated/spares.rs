@@ -7,7 +7,6 @@
 //! follower fails, the spare completes that majority within two such periods, and then takes its
 //! place.
 
-use crate::replicated::raft::replica::Membership;
 use parking_lot::Mutex;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,24 +36,23 @@ impl Spares {
         *mean = (*mean * (SMOOTHING - 1) + took) / SMOOTHING;
     }
 
-    /// Chooses the spares anew. Each group comes with its members, and those that do not respond.
+    /// Chooses the spares anew. Each group comes with its voters, and those that do not respond.
     pub(crate) fn choose(
         &self,
         me: NodeId,
-        groups: impl Iterator<Item = (GroupId, Membership, BTreeSet<NodeId>)>,
+        groups: impl Iterator<Item = (GroupId, BTreeSet<NodeId>, BTreeSet<NodeId>)>,
     ) {
         let round_trips = self.round_trips.lock().clone();
         let slowness = |node| {
             round_trips.get(&node).map_or(0, |it| it.as_micros() / ROUND_TRIP_STEP.as_micros())
         };
         let mut chosen = BTreeSet::new();
-        // During a change of members, a commit needs two majorities.
-        for (group, members, silent) in groups.filter(|(_, members, _)| !members.joint) {
-            let mut followers: Vec<_> = members.voters.iter().filter(|it| **it != me).collect();
+        for (group, voters, silent) in groups {
+            let mut followers: Vec<_> = voters.iter().filter(|it| **it != me).collect();
             // Among equals, each leader needs the nodes after it. So all nodes do the same work.
             followers.sort_by_key(|&&node| (silent.contains(&node), slowness(node), node < me));
             // A leader that is being removed counts for no majority.
-            let needed = members.voters.len() / 2 + usize::from(!members.voters.contains(&me));
+            let needed = voters.len() / 2 + usize::from(!voters.contains(&me));
             chosen.extend(followers.into_iter().skip(needed).map(|node| (group, *node)));
         }
         *self.chosen.lock() = chosen;
@@ -71,26 +69,20 @@ mod tests {
         ids.iter().copied().map(NodeId).collect()
     }
 
-    fn voters(ids: &[u64]) -> Membership {
-        Membership { voters: nodes(ids), ..Membership::default() }
-    }
-
-    fn chosen(spares: &Spares, me: u64, members: Membership, silent: &[u64]) -> Vec<u64> {
-        spares.choose(NodeId(me), [(GROUP, members, nodes(silent))].into_iter());
+    fn chosen(spares: &Spares, me: u64, voters: &[u64], silent: &[u64]) -> Vec<u64> {
+        spares.choose(NodeId(me), [(GROUP, nodes(voters), nodes(silent))].into_iter());
         (1..=9).filter(|id| spares.contains(GROUP, NodeId(*id))).collect()
     }
 
     #[test]
     fn the_others_are_a_majority() {
         let spares = Spares::default();
-        let of_three = [1, 2, 3].map(|me| chosen(&spares, me, voters(&[1, 2, 3]), &[]));
+        let of_three = [1, 2, 3].map(|me| chosen(&spares, me, &[1, 2, 3], &[]));
         assert_eq!(of_three, [[3], [1], [2]]);
-        assert_eq!(chosen(&spares, 4, voters(&[1, 2, 3, 4, 5]), &[]), [2, 3]);
-        assert_eq!(chosen(&spares, 1, voters(&[1, 2, 3, 4]), &[]), [4]);
-        assert_eq!(chosen(&spares, 4, voters(&[1, 2, 3]), &[]), [3], "the leader has no vote");
-        assert!(chosen(&spares, 1, voters(&[1, 2]), &[]).is_empty());
-        let changing = Membership { joint: true, ..voters(&[1, 2, 3, 4]) };
-        assert!(chosen(&spares, 1, changing, &[]).is_empty());
+        assert_eq!(chosen(&spares, 4, &[1, 2, 3, 4, 5], &[]), [2, 3]);
+        assert_eq!(chosen(&spares, 1, &[1, 2, 3, 4], &[]), [4]);
+        assert_eq!(chosen(&spares, 4, &[1, 2, 3], &[]), [3], "the leader has no vote");
+        assert!(chosen(&spares, 1, &[1, 2], &[]).is_empty());
     }
 
     #[test]
@@ -99,9 +91,9 @@ mod tests {
         let after = |took_ms| {
             (0..40)
                 .for_each(|_| spares.record_round_trip(NodeId(2), Duration::from_millis(took_ms)));
-            chosen(&spares, 1, voters(&[1, 2, 3]), &[])
+            chosen(&spares, 1, &[1, 2, 3], &[])
         };
         assert_eq!([after(2), after(30), after(2)], [[3], [2], [3]]);
-        assert_eq!(chosen(&spares, 1, voters(&[1, 2, 3]), &[2]), [2]);
+        assert_eq!(chosen(&spares, 1, &[1, 2, 3], &[2]), [2]);
     }
 }

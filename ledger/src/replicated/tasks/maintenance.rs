@@ -195,7 +195,10 @@ impl Replicated {
         let groups = (leading.iter().map(|here| &here.replica))
             .filter(|it| batches && it.group != CLUSTER_GROUP)
             .filter(|it| !memory.successors.contains_key(&it.group))
-            .map(|it| (it.group, it.members(), it.silent_members(missed_beat)));
+            .map(|it| (it, it.members()))
+            // During a change of members, a commit needs two majorities.
+            .filter(|(_, members)| !members.joint)
+            .map(|(it, members)| (it.group, members.voters, it.silent_members(missed_beat)));
         self.0.sender.spares.choose(self.0.me(), groups);
     }
 
