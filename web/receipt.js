@@ -2,6 +2,13 @@
 
 /** @import { Child } from './dom.js' */
 /** @import { Receipt, Seller } from './dev/types' */
+/** What has gone back to a payer. @typedef {{ refunded_minor?: number, disputed_minor?: number }} Returns */
+/**
+ * A receipt with what only its payments say: disputes, and the refunds of a late tip.
+ * @typedef {Omit<Receipt, 'raises' | 'late_tip'> & Returns & {
+ *     raises?: (NonNullable<Receipt['raises']>[number] & Returns)[],
+ *     late_tip?: (NonNullable<Receipt['late_tip']> & Returns) | null }} FullReceipt
+ */
 
 import { h } from './dom.js';
 import { dateAndTime, duration, lengthOfRide, money } from './format.js';
@@ -74,10 +81,11 @@ export function fareRows({ fare, cancellation_fee_minor, tax_bp = 0, currency })
 export const billedMinor = ({ fare, cancellation_fee_minor }) =>
     fare?.total_minor ?? cancellation_fee_minor ?? 0;
 
-/** Returns true if the customer pays less than was billed. @param {Receipt} receipt */
-const isCorrected = ({ fare, settled_minor, refunded_minor, payment_status, tax_minor }) =>
+/** Returns true if the customer pays less than was billed. @param {FullReceipt} receipt */
+const isCorrected = ({ fare, settled_minor, refunded_minor, disputed_minor, payment_status, tax_minor }) =>
     typeof settled_minor === 'number' ||
     !!refunded_minor ||
+    !!disputed_minor ||
     payment_status === 'WRITTEN_OFF' ||
     (!!fare && tax_minor !== undefined && tax_minor !== fare.tax_minor);
 
@@ -90,41 +98,77 @@ export function includedTaxRow(receipt) {
 }
 
 /**
- * Returns the rows for what has changed since the bill: a settlement, refunds, raises and a tip.
- * @param {Receipt} receipt
+ * Returns what is left of an amount. It is negative if a bank has taken back what was refunded already.
+ * @param {number} minor
+ * @param {Returns} returns
+ */
+export const leftMinor = (minor, { refunded_minor = 0, disputed_minor = 0 }) =>
+    minor - refunded_minor - disputed_minor;
+
+/**
+ * Returns the rows for what has gone back of an amount, and for what is left.
+ * @param {number} minor
+ * @param {Returns} returns
+ * @param {string} currency
+ */
+function returnRows(minor, returns, currency) {
+    const { refunded_minor, disputed_minor } = returns;
+    if (!refunded_minor && !disputed_minor) return [];
+    const left = disputed_minor ? t('Paid in the end') : t('After the refund');
+    return [
+        !!refunded_minor && amountRow(t('Refunded'), -refunded_minor, currency),
+        !!disputed_minor && amountRow(t('Taken back by the bank'), -disputed_minor, currency),
+        amountRow(left, leftMinor(minor, returns), currency, 'total'),
+    ];
+}
+
+/**
+ * Returns the sum of a closed bill and of what was paid on top; `null` if nothing was.
+ * @param {FullReceipt} receipt
+ */
+function paidInAllRow(receipt) {
+    // Without what the payments say, the sum could be too high.
+    if (!('disputed_minor' in receipt)) return null;
+    const { payment_status, total_minor, raises = [], late_tip, currency } = receipt;
+    const added = [...raises, ...(late_tip ? [late_tip] : [])].filter(({ status }) => status === 'PAID');
+    if (!added.length || !['PAID', 'WRITTEN_OFF'].includes(payment_status ?? '')) return null;
+    const bill_minor = payment_status === 'PAID' ? leftMinor(total_minor, receipt) : 0;
+    const minor = added.reduce((sum, it) => sum + leftMinor(it.amount_minor, it), bill_minor);
+    return amountRow(t('Paid with all additions'), minor, currency, 'total');
+}
+
+/**
+ * Returns the rows for what has changed since the bill: a settlement, a write-off, refunds, disputes, raises
+ * and a tip. Each row for tax follows the amount that includes it.
+ * @param {FullReceipt} receipt
  */
 export function laterRows(receipt) {
-    const {
-        total_minor,
-        settled_minor,
-        refunded_minor,
-        tax_minor = 0,
-        tax_bp = 0,
-        late_tip,
-        currency,
-    } = receipt;
+    const { total_minor, settled_minor, tax_minor = 0, tax_bp = 0, late_tip, currency } = receipt;
     const isReduced = typeof settled_minor === 'number';
+    const isWaived = receipt.payment_status === 'WRITTEN_OFF' && total_minor > 0;
     const tip = late_tip?.status === 'PAID' ? t('Tip after the ride') : t('Tip after the ride, not paid');
     const taxRow = (/** @type {number} */ minor) =>
         tax_bp > 0 && amountRow(t('{name}, included', { name: taxName(tax_bp) }), minor, currency, 'aside');
-    const raises = (receipt.raises ?? []).flatMap(
-        ({ status, reason, amount_minor, refunded_minor, tax_minor }) => {
-            const name = status === 'PAID' ? t('Added later') : t('Added later, not paid');
-            return [
-                amountRow(reason ? `${name}: ${reason}` : name, amount_minor, currency),
-                !!refunded_minor && amountRow(t('Refunded'), -refunded_minor, currency),
-                tax_minor > 0 && taxRow(tax_minor),
-            ];
-        },
-    );
+    const raises = (receipt.raises ?? []).flatMap((raise) => {
+        const { status, reason, amount_minor, tax_minor } = raise;
+        const name = status === 'PAID' ? t('Added later') : t('Added later, not paid');
+        return [
+            amountRow(reason ? `${name}: ${reason}` : name, amount_minor, currency),
+            ...returnRows(amount_minor, raise, currency),
+            tax_minor > 0 && taxRow(tax_minor),
+        ];
+    });
     return [
         isReduced && amountRow(t('Reduced by the office'), total_minor - billedMinor(receipt), currency),
         isReduced && amountRow(t('After the reduction'), total_minor, currency, 'total'),
-        !!refunded_minor && amountRow(t('Refunded'), -refunded_minor, currency),
-        !!refunded_minor && amountRow(t('After the refund'), total_minor - refunded_minor, currency, 'total'),
+        isWaived && amountRow(t('Waived'), -total_minor, currency),
+        isWaived && amountRow(t('Paid in the end'), 0, currency, 'total'),
+        ...returnRows(total_minor, receipt, currency),
         isCorrected(receipt) && taxRow(tax_minor),
         ...raises,
         late_tip && late_tip.status !== 'WRITTEN_OFF' && amountRow(tip, late_tip.amount_minor, currency),
+        ...(late_tip ? returnRows(late_tip.amount_minor, late_tip, currency) : []),
+        paidInAllRow(receipt),
     ];
 }
 
@@ -133,13 +177,16 @@ const taxName = (bp) => t('Tax {rate} %', { rate: (bp / 100).toLocaleString(loca
 
 /**
  * Returns a receipt as a sheet of paper. `window.print()` prints it without the page around it.
- * @param {Receipt} receipt
+ * @param {FullReceipt} receipt
  */
 export function receiptView(receipt) {
     const { currency, trip_summary: summary, country = null } = receipt;
     const when = dateAndTime(receipt.started_at_ms ?? receipt.ended_at_ms, receipt.time_zone, country);
     const isPaid = receipt.payment_status === 'PAID';
-    const paid = isPaid ? (PAID[receipt.payment_method ?? ''] ?? t('Paid')) : t('Not paid yet');
+    const how = receipt.disputed_minor
+        ? t('Paid by card, then disputed')
+        : PAID[receipt.payment_method ?? ''];
+    const paid = isPaid ? (how ?? t('Paid')) : t('Not paid yet');
     const isCollected = receipt.payment_method && billedMinor(receipt) > 0;
     /** @type {[string, Child][]} */
     const facts = [

@@ -32,7 +32,7 @@ import { smallMap } from '../small-map.js';
 import { chart, foundAt, rideBars, searchBars } from '../timeline.js';
 import { asCurl, call, card, facts, head, link, nodeLink, outdated, state, table } from '../ui.js';
 import { url } from '../url.js';
-import { measuredText, quotedText } from './bill-actions.js';
+import { measuredText, quotedText, withReturns } from './bill-actions.js';
 import { actions } from './booking-actions.js';
 import { notesCard } from './notes.js';
 
@@ -165,13 +165,14 @@ async function read(id, signal, car) {
         remember(trip.driver_id, trip.driver.name);
     }
     if (rider) remember(booking.rider_id, rider.name);
-    const receipt =
+    const plain =
         trip && over(trip)
             ? await maybe(get(url('/v1/trips/{id}/receipt', { id: trip.trip_id }), { signal }))
             : null;
     // The receipt knows whether a late ride has taken the place of a fee.
-    const paid = (receipt ?? trip)?.payment_id;
+    const paid = (plain ?? trip)?.payment_id;
     const payment = paid ? await maybe(get(url('/v1/payments/{id}', { id: paid }), { signal })) : null;
+    const receipt = plain && ((await maybe(withReturns(plain, payment, signal))) ?? plain);
     const last = trip?.current_location;
     const phone = rider?.phone ?? null;
     return { booking, trip, explanation, receipt, payment, trail, phone, car: last ? pointOf(last) : car };
@@ -507,7 +508,6 @@ function bill(receipt, payment) {
                 ['Broken off', trip_summary?.broken_off && 'yes'],
                 ['Payment', paymentText(payment ?? { status: payment_status })],
                 ['Card', payment?.card ? `${payment.card.brand} ending in ${payment.card.last4}` : null],
-                ['Disputed', payment?.disputed_minor ? money(payment.disputed_minor, currency) : null],
                 ['Reference', payment?.provider_reference],
                 ['Driving time', trip_summary ? duration(trip_summary.duration_sec) : null],
                 ['To print', h('a', { href: `#/reports/receipt/${receipt.trip_id}` }, 'Printable receipt')],

@@ -2,7 +2,7 @@
 
 /** @import { Child } from '../dom.js' */
 /** @import { Visit, Column } from '../ui.js' */
-/** @import { DaybookRow, Statement, StatementEntry } from '../dev/types' */
+/** @import { DaybookRow, Payment, Receipt, Statement, StatementEntry } from '../dev/types' */
 /** @import { City } from './report-parts.js' */
 /**
  * What a report has read: its sheet, and the same as CSV.
@@ -17,6 +17,7 @@ import { dateAndTime, money, some } from '../format.js';
 import { amountRow, letterhead, receiptView } from '../receipt.js';
 import { empty, head, table } from '../ui.js';
 import { url } from '../url.js';
+import { withReturns } from './bill-actions.js';
 import * as parts from './report-parts.js';
 
 const { byCurrency, METHODS, periodText, readPages, sum } = parts;
@@ -208,6 +209,20 @@ async function bill(rider_id, query, city, signal) {
 }
 
 /**
+ * Returns the receipt of a trip, and the payment of its bill if that is paid.
+ * @param {string} trip
+ * @param {AbortSignal} signal
+ */
+async function readReceipt(trip, signal) {
+    /** @type {Receipt} */
+    const receipt = await get(url('/v1/trips/{id}/receipt', { id: trip }), { signal });
+    const id = receipt.payment_status === 'PAID' && receipt.payment_id;
+    /** @type {Payment | null} */
+    const payment = id ? await get(url('/v1/payments/{id}', { id }), { signal }) : null;
+    return { receipt: await withReturns(receipt, payment, signal), payment };
+}
+
+/**
  * The reports about some days, by the second part of their address.
  * @type {Record<string, [string, Paper]>}
  */
@@ -220,7 +235,7 @@ export async function open({ main, signal, id: kind, query }) {
     const print = h('button', { type: 'button', class: 'primary', onclick: () => window.print() }, 'Print');
     const paper = PAPERS[kind];
     if (!paper) {
-        const receipt = await get(url('/v1/trips/{id}/receipt', { id }), { signal });
+        const { receipt } = await readReceipt(id, signal);
         main.replaceChildren(head({ title: 'Receipt', above, actions: [print] }), receiptView(receipt));
         return;
     }

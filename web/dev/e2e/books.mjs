@@ -19,9 +19,18 @@ import { eventually, PLACES, scenario } from '../stage.mjs';
 
 const place = ({ lat, lng, name }) => ({ lat, lng, address: name });
 const tariff = { tax_bp: 2_000, platform_bp: 2_000 };
-const settings = { policy: { payment_methods: ['CASH'], top_speed_kmh: 0, tariff } };
+const settings = { policy: { payment_methods: ['CASH', 'CARD'], top_speed_kmh: 0, tariff } };
 
-await scenario({ settings }, async (stage) => {
+/** Saves one of the emulator's test cards for a rider. */
+async function saveCard(stage, { id, token }, payment_method) {
+    const path = `/v1/riders/${id}/card`;
+    const { setup, client_secret } = await stage.api('POST', path, undefined, { token });
+    const body = new URLSearchParams({ payment_method, client_secret });
+    await fetch(`${stage.payments}/v1/setup_intents/${setup}/confirm`, { method: 'POST', body });
+    await stage.api('PUT', path, { setup }, { token });
+}
+
+await scenario({ payments: true, settings }, async (stage) => {
     const hotel = await stage.rider({ name: 'Hotel Aurora', account: true });
     const dee = await stage.driver({ at: PLACES.hotel });
     await dee.online();
@@ -70,6 +79,7 @@ await scenario({ settings }, async (stage) => {
     await submit('Paid in cash', { 'Who has the money': 'The driver' });
     const { trip_id } = await open(await stage.rider(), 'CASH');
     await submit('Write off');
+    await page.see(/Waived\s+-€12.00\s+Paid in the end\s+€0.00\s+Tax 20 %, included\s+€0.00/, '.receipt');
     await stage.api('POST', `/v1/drivers/${dee.id}/adjustments`, { kind: 'WITHHOLD', trip_id });
 
     // The test may run at midnight.
@@ -111,4 +121,16 @@ await scenario({ settings }, async (stage) => {
     await page.open(`/console/#/reports/statement/${dee.id}?${days}`);
     await page.see('€16.00', '.sums .total');
     await page.audit('books-statement');
+
+    // The sums above do not have this ride, whose fare the bank takes back.
+    const ned = await stage.rider();
+    await saveCard(stage, ned, 'pm_card_createDispute');
+    const disputed = await ride(ned, 'CARD');
+    await eventually('the fare is disputed', async () => {
+        const { payment_id } = await stage.api('GET', `/v1/trips/${disputed.trip_id}/receipt`);
+        return (await stage.api('GET', `/v1/payments/${payment_id}`)).disputed_minor;
+    });
+    await page.open(`/console/#/reports/receipt/${disputed.trip_id}`);
+    await page.see(/then disputed[^]*by the bank\s+-€12.00\s+Paid in the end\s+€0.00\s+Tax/, '.paper');
+    await page.screenshot('books-disputed');
 });
