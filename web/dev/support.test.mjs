@@ -134,6 +134,11 @@ test('an operator refunds a part, and learns the result', async () => {
     assert.deepEqual(requests, [request, note, request, note, request]);
 });
 
+test('a refund offers only what a dispute has left', () => {
+    assert.match(refundOf({ ...PAYMENT, disputed_minor: 400 }, 'Ada').text, /at most €6.00/);
+    assert.throws(() => refundOf({ ...PAYMENT, disputed_minor: 1_234 }, 'Ada'), /Nothing is left/);
+});
+
 test('a charge to the driver that fails is tried again without a second refund', async () => {
     const trip = { trip_id: 'trp_1', driver_id: 'drv_1', driver: { name: 'Dee' }, payment_method: 'CASH' };
     const refund = refundOf({ ...PAYMENT, card: null }, 'Ada', trip);

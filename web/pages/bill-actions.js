@@ -14,6 +14,7 @@
 import { get, Refusal, request } from '../api.js';
 import { distance, minorOf, money, typed } from '../format.js';
 import { reviewText } from '../reasons.js';
+import { leftMinor } from '../receipt.js';
 import { hasRole } from '../role.js';
 import { REASON } from '../ui.js';
 import { url } from '../url.js';
@@ -51,23 +52,24 @@ export async function withReturns(receipt, payment, signal) {
  * @param {Payment} payment
  * @param {string} name of the rider
  * @param {Trip | null} trip
- * @param {Receipt | null} [receipt]
+ * @param {FullReceipt | null} [receipt]
  * @returns {Change[]}
  */
 export function paidChanges(payment, name, trip, receipt) {
     if (!hasRole('support')) return [];
     const possible = [];
     if (payment.processing_refund) possible.push(button('Give up the refund', 'G', () => abandonOf(payment)));
-    else if (payment.refunded_minor < payment.total_minor)
+    else if (leftMinor(payment.total_minor, payment) > 0)
         possible.push(button('Refund', 'U', () => refundOf(payment, name, trip)));
     possible.push(button('Raise the bill', 'I', () => raiseOf(payment, name)));
-    for (const { payment_id: id, status, amount_minor, refunded_minor } of receipt?.raises ?? []) {
+    for (const raise of receipt?.raises ?? []) {
+        const { payment_id: id, status, amount_minor } = raise;
         const what = `the raise of ${money(amount_minor, payment.currency)}`;
         /** @type {() => Promise<Payment>} */
         const read = () => get(url('/v1/payments/{id}', { id }));
         if (status !== 'PAID')
             possible.push(button(`Withdraw ${what}`, '', async () => writeOff(await read(), name)));
-        else if (refunded_minor < amount_minor)
+        else if (leftMinor(amount_minor, raise) > 0)
             possible.push(button(`Refund ${what}`, '', async () => refundOf(await read(), name, trip)));
     }
     return possible;
@@ -222,12 +224,10 @@ function writeOff({ payment_id, raise, total_minor, currency }, name) {
  * @param {Trip | null} [trip]
  * @returns {Question}
  */
-export function refundOf(
-    { payment_id, booking_id, rider_id, total_minor, refunded_minor, currency, card, payment_method, raise },
-    name,
-    trip,
-) {
-    const left = total_minor - refunded_minor;
+export function refundOf(payment, name, trip) {
+    const { payment_id, booking_id, rider_id, currency, card, payment_method, raise } = payment;
+    const left = leftMinor(payment.total_minor, payment);
+    if (left <= 0) throw new Refusal({ detail: 'Nothing is left to refund.' });
     /** @type {Record<string, string>} */
     const ways = {
         ACCOUNT: "The account's bill falls by",

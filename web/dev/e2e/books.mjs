@@ -133,4 +133,7 @@ await scenario({ payments: true, settings }, async (stage) => {
     await page.open(`/console/#/reports/receipt/${disputed.trip_id}`);
     await page.see(/then disputed[^]*by the bank\s+-€12.00\s+Paid in the end\s+€0.00\s+Tax/, '.paper');
     await page.screenshot('books-disputed');
+    await page.open(`/console/#/trips/${disputed.trip_id}`);
+    await page.see('Raise the bill', '.actions');
+    assert.doesNotMatch(await page.text('.actions'), /Refund/);
 });
