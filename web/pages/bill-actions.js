@@ -61,18 +61,33 @@ export function paidChanges(payment, name, trip, receipt) {
     if (payment.processing_refund) possible.push(button('Give up the refund', 'G', () => abandonOf(payment)));
     else if (leftMinor(payment.total_minor, payment) > 0)
         possible.push(button('Refund', 'U', () => refundOf(payment, name, trip)));
-    possible.push(button('Raise the bill', 'I', () => raiseOf(payment, name)));
+    possible.push(...raiseChanges(payment, name, receipt));
     for (const raise of receipt?.raises ?? []) {
-        const { payment_id: id, status, amount_minor } = raise;
-        const what = `the raise of ${money(amount_minor, payment.currency)}`;
-        /** @type {() => Promise<Payment>} */
-        const read = () => get(url('/v1/payments/{id}', { id }));
-        if (status !== 'PAID')
-            possible.push(button(`Withdraw ${what}`, '', async () => writeOff(await read(), name)));
-        else if (leftMinor(amount_minor, raise) > 0)
-            possible.push(button(`Refund ${what}`, '', async () => refundOf(await read(), name, trip)));
+        if (raise.status !== 'PAID' || leftMinor(raise.amount_minor, raise) <= 0) continue;
+        const label = `Refund the raise of ${money(raise.amount_minor, payment.currency)}`;
+        possible.push(button(label, '', async () => refundOf(await paymentOf(raise), name, trip)));
     }
     return possible;
+}
+
+/** @type {(added: { payment_id: string }) => Promise<Payment>} */
+const paymentOf = ({ payment_id: id }) => get(url('/v1/payments/{id}', { id }));
+
+/**
+ * Returns the raise of a paid bill, and the withdrawal of each raise that is not paid.
+ * @param {Payment} payment
+ * @param {string} name of the rider
+ * @param {Receipt | null} [receipt]
+ * @returns {Change[]}
+ */
+export function raiseChanges(payment, name, receipt) {
+    if (!hasRole('support', 'accountant')) return [];
+    const unpaid = (receipt?.raises ?? []).filter(({ status }) => status !== 'PAID');
+    const withdrawals = unpaid.map((raise) => {
+        const label = `Withdraw the raise of ${money(raise.amount_minor, payment.currency)}`;
+        return button(label, '', async () => writeOff(await paymentOf(raise), name));
+    });
+    return [button('Raise the bill', 'I', () => raiseOf(payment, name)), ...withdrawals];
 }
 
 /**

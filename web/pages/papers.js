@@ -15,9 +15,10 @@ import { csv } from '../csv.js';
 import { h } from '../dom.js';
 import { dateAndTime, money, some } from '../format.js';
 import { amountRow, letterhead, receiptView } from '../receipt.js';
-import { empty, head, table } from '../ui.js';
+import { empty, failure, head, table } from '../ui.js';
 import { url } from '../url.js';
-import { withReturns } from './bill-actions.js';
+import { raiseChanges, withReturns } from './bill-actions.js';
+import { buttonsFor } from './booking-actions.js';
 import * as parts from './report-parts.js';
 
 const { byCurrency, METHODS, periodText, readPages, sum } = parts;
@@ -235,9 +236,16 @@ export async function open({ main, signal, id: kind, query }) {
     const print = h('button', { type: 'button', class: 'primary', onclick: () => window.print() }, 'Print');
     const paper = PAPERS[kind];
     if (!paper) {
-        const { receipt } = await readReceipt(id, signal);
-        main.replaceChildren(head({ title: 'Receipt', above, actions: [print] }), receiptView(receipt));
-        return;
+        const again = () => void draw().catch((error) => main.replaceChildren(failure(error, again)));
+        const draw = async () => {
+            const { receipt, payment } = await readReceipt(id, signal);
+            if (signal.aborted) return;
+            // Accountants cannot open the page of a ride.
+            const changes = payment ? raiseChanges(payment, receipt.rider || 'the rider', receipt) : [];
+            const actions = [...buttonsFor(changes, again), print];
+            main.replaceChildren(head({ title: 'Receipt', above, actions }), receiptView(receipt));
+        };
+        return draw();
     }
     const [title, read] = paper;
     const cities = await parts.readCities(signal);

@@ -60,9 +60,17 @@ await scenario({ payments: true, settings }, async (stage) => {
     await page.see('€1.00', '.aside');
 
     const raised = await open(hotel, 'ACCOUNT');
+    const become = async (role) => {
+        await page.open('about:blank');
+        await page.signIn(role);
+    };
+    await become('accountant');
+    await page.open(`/console/#/reports/receipt/${raised.trip_id}`);
     await submit('Raise the bill', { 'Amount on top, in EUR': '6', Reason: 'The wait at the airport' });
     await page.see('Added later, not paid: The wait at the airport');
+    await page.see('Withdraw the raise of €6.00');
     await page.audit('books-raise');
+    await become('operator');
     const phone = await openPhone(stage, hotel, PLACES.hotel);
     await phone.see('The wait at the airport');
     await phone.audit('books-raise-phone');
