@@ -48,7 +48,7 @@ export async function withReturns(receipt, payment, signal) {
 }
 
 /**
- * Returns what staff can do with a paid bill, and with its raises.
+ * Returns what staff can do with a paid bill, with its raises, and with a tip after the ride.
  * @param {Payment} payment
  * @param {string} name of the rider
  * @param {Trip | null} trip
@@ -62,10 +62,12 @@ export function paidChanges(payment, name, trip, receipt) {
     else if (leftMinor(payment.total_minor, payment) > 0)
         possible.push(button('Refund', 'U', () => refundOf(payment, name, trip)));
     possible.push(...raiseChanges(payment, name, receipt));
-    for (const raise of receipt?.raises ?? []) {
-        if (raise.status !== 'PAID' || leftMinor(raise.amount_minor, raise) <= 0) continue;
-        const label = `Refund the raise of ${money(raise.amount_minor, payment.currency)}`;
-        possible.push(button(label, '', async () => refundOf(await paymentOf(raise), name, trip)));
+    const tip = receipt?.late_tip;
+    for (const added of [...(receipt?.raises ?? []), ...(tip ? [tip] : [])]) {
+        if (added.status !== 'PAID' || leftMinor(added.amount_minor, added) <= 0) continue;
+        const what = added === tip ? 'later tip' : 'raise';
+        const label = `Refund the ${what} of ${money(added.amount_minor, payment.currency)}`;
+        possible.push(button(label, '', async () => refundOf(await paymentOf(added), name, trip)));
     }
     return possible;
 }
@@ -240,7 +242,7 @@ function writeOff({ payment_id, raise, total_minor, currency }, name) {
  * @returns {Question}
  */
 export function refundOf(payment, name, trip) {
-    const { payment_id, booking_id, rider_id, currency, card, payment_method, raise } = payment;
+    const { payment_id, booking_id, rider_id, currency, card, payment_method, raise, tip } = payment;
     const left = leftMinor(payment.total_minor, payment);
     if (left <= 0) throw new Refusal({ detail: 'Nothing is left to refund.' });
     /** @type {Record<string, string>} */
@@ -283,7 +285,9 @@ export function refundOf(payment, name, trip) {
         danger: true,
         fields: [
             { name: 'amount', label: `Amount in ${currency}`, value: typed(left, currency) },
-            ...(raise || trip?.fare?.extras_minor ? [extrasField('This part takes back no tax.')] : []),
+            ...(raise || (!tip && trip?.fare?.extras_minor)
+                ? [extrasField('This part takes back no tax.')]
+                : []),
             ...(mayDebit
                 ? [{ ...debitField, hint: 'Without an amount, the driver keeps the earnings.' }]
                 : []),

@@ -144,4 +144,20 @@ await scenario({ payments: true, settings }, async (stage) => {
     await page.open(`/console/#/trips/${disputed.trip_id}`);
     await page.see('Raise the bill', '.actions');
     assert.doesNotMatch(await page.text('.actions'), /Refund/);
+
+    await saveCard(stage, ned, 'pm_card_visa');
+    const tip = await stage.api(
+        'POST',
+        `/v1/trips/${disputed.trip_id}/tip`,
+        { amount_minor: 300 },
+        { token: ned.token },
+    );
+    await eventually(
+        'the tip is paid',
+        async () => (await stage.api('GET', `/v1/payments/${tip.payment_id}`)).status === 'PAID',
+    );
+    await page.reload();
+    await submit('Refund the later tip of', { 'Amount in EUR': '1' });
+    await page.see(/Tip after the ride\s+€3.00\s+Refunded\s+-€1.00[^]*all additions\s+€2.00/, '.receipt');
+    await page.screenshot('books-tip');
 });
