@@ -257,6 +257,7 @@ export function refundOf(payment, name, trip) {
     const mayDebit = trip && hasRole('accountant');
     /** What the refund has led to, while the debit is still to be made. It must not be made twice. */
     let said = '';
+    let refund_minor = 0;
     /** @type {(values: Record<string, string>, key: string) => Promise<string>} */
     const refund = async ({ amount = '', extras, reason }, key) => {
         const amount_minor = minorOf(amount, currency);
@@ -289,12 +290,22 @@ export function refundOf(payment, name, trip) {
                 ? [extrasField('This part takes back no tax.')]
                 : []),
             ...(mayDebit
-                ? [{ ...debitField, hint: 'Without an amount, the driver keeps the earnings.' }]
+                ? [
+                      {
+                          ...debitField,
+                          hint: 'At most the refund. Without an amount, the driver keeps the earnings.',
+                      },
+                  ]
                 : []),
             { ...REASON, hint: 'It becomes a note about the rider.' },
         ],
         run: async (values, key) => {
             const amount_minor = amountOf(values.debit, currency);
+            if (!said) refund_minor = minorOf(values.amount ?? '', currency) ?? Infinity;
+            if (amount_minor && amount_minor > refund_minor) {
+                const detail = `Charge the driver at most the refund of ${money(refund_minor, currency)}.`;
+                throw new Refusal({ detail: `${said || 'Nothing was refunded.'} ${detail}` });
+            }
             const result = said || (await refund(values, key));
             if (!trip || !amount_minor) return result;
             said = result;

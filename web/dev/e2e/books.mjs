@@ -54,8 +54,20 @@ await scenario({ payments: true, settings }, async (stage) => {
         await page.click('[open] [type=submit]');
         await page.until("!document.querySelector('dialog[open]')");
     };
+    const refused = async (button, fields, why) => {
+        await page.click(button);
+        await page.fillAll(fields);
+        await page.click('[open] [type=submit]');
+        await page.see(why, 'dialog .failure');
+        await page.click('Go back');
+    };
 
     await open(hotel, 'ACCOUNT');
+    await refused(
+        'Refund',
+        { 'Amount in EUR': '2', 'Charge to the driver': '20' },
+        'at most the refund of €2.00',
+    );
     await submit('Refund', { 'Amount in EUR': '6', 'Charge to the driver': '4' });
     await page.see('€1.00', '.aside');
 
