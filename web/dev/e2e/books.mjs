@@ -133,6 +133,10 @@ await scenario({ payments: true, settings }, async (stage) => {
     const sums = ['total', 'tax', 'platform', 'driver', 'cash', 'office_cash'].map(sum);
     assert.deepEqual(sums, [4_200, 700, 700, 2_800, 1_800, 600]);
 
+    // The office has the other 6.00.
+    await page.click('By driver');
+    await page.see(/^€12.00$/, 'td[data-name="In cash"]');
+
     await page.open(`/console/#/reports/bill/${hotel.id}?${days}`);
     await page.see('€24.00', '.sums .total');
     await page.see('€4.00', '.sums .aside');
