@@ -59,7 +59,7 @@ Object.assign(globalThis, {
 const { Refusal } = await import('../api.js');
 const { minorOf, time, typed } = await import('../format.js');
 const { loadNames, nameOf, zoneOf } = await import('../names.js');
-const { refundOf } = await import('../pages/bill-actions.js');
+const { billChanges, refundOf } = await import('../pages/bill-actions.js');
 const { actions, cashOf } = await import('../pages/booking-actions.js');
 const { balanceText, banText, getsOffers, isVerified } = await import('../pages/people.js');
 const { paymentText, reasonText } = await import('../reasons.js');
@@ -137,6 +137,19 @@ test('an operator refunds a part, and learns the result', async () => {
 test('a refund offers only what a dispute has left', () => {
     assert.match(refundOf({ ...PAYMENT, disputed_minor: 400 }, 'Ada').text, /at most €6.00/);
     assert.throws(() => refundOf({ ...PAYMENT, disputed_minor: 1_234 }, 'Ada'), /Nothing is left/);
+});
+
+test('a settlement that removes a toll says how much is left without it', async () => {
+    responses = [{ fare: { extras_minor: 300 } }];
+    const [settle] = billChanges({ ...PAYMENT, status: 'WAITING', total_minor: 4_700 }, 'Ada');
+    const { run } = await settle.question();
+    await assert.rejects(run({ amount: '47', extras: '3' }, 'key'), /Without €3.00 .* at most €44.00/);
+    await assert.rejects(run({ amount: '40', extras: '4' }, 'key'), /remove at most €3.00/);
+    await run({ amount: '44', extras: '3' }, 'key');
+    assert.deepEqual(
+        requests.slice(1).map(({ body }) => body),
+        [{ amount_minor: 4_400, extras_minor: 300 }],
+    );
 });
 
 test('a charge to the driver that fails is tried again without a second refund', async () => {

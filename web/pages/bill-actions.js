@@ -167,10 +167,10 @@ async function settlementOf(payment, name) {
         summary && `Measured price: ${measuredText(summary, currency)}.`,
     ];
     const effect = status === 'WAITING' ? 'It is charged at once' : 'The rider then owes it';
-    const hint = `0 to ${money(total_minor, currency)}. ${effect}, and tax and the driver's held share fall in proportion.`;
-    const extras = receipt?.fare?.extras_minor
-        ? [{ ...extrasField("They come off the driver's share alone."), label: 'Tolls and extras to remove' }]
-        : [];
+    const hint = `The new total, from 0 to ${money(total_minor, currency)}. ${effect}, and tax and the driver's held share fall in proportion.`;
+    const tolls_minor = receipt?.fare?.extras_minor ?? 0;
+    const tollsHint = `The ride has ${money(tolls_minor, currency)}. Leave what you remove out of the amount above, too. It comes off the driver's share alone.`;
+    const extras = tolls_minor ? [{ ...extrasField(tollsHint), label: 'Tolls and extras to remove' }] : [];
     return {
         title: `Settle the bill of ${name}?`,
         text: facts.filter(Boolean).join(' '),
@@ -181,6 +181,18 @@ async function settlementOf(payment, name) {
             const body = { amount_minor: amountOf(amount, currency), extras_minor, reason };
             if (body.amount_minor === null || body.amount_minor > total_minor)
                 throw new Refusal({ detail: `Enter an amount from 0 to ${typed(total_minor, currency)}.` });
+            if (extras_minor) {
+                const most_minor = Math.min(tolls_minor, total_minor);
+                const rest_minor = total_minor - extras_minor;
+                if (extras_minor > most_minor)
+                    throw new Refusal({
+                        detail: `You can remove at most ${money(most_minor, currency)} of tolls and extras.`,
+                    });
+                if (body.amount_minor > rest_minor)
+                    throw new Refusal({
+                        detail: `The amount is the new total. Without ${money(extras_minor, currency)} of tolls and extras, it is at most ${money(rest_minor, currency)}.`,
+                    });
+            }
             await request('POST', url('/v1/payments/{id}/settlement', { id: payment_id }), { body, key });
         },
     };
