@@ -15,6 +15,7 @@ import { csv } from '../csv.js';
 import { h } from '../dom.js';
 import { dateAndTime, money, some } from '../format.js';
 import { amountRow, letterhead, receiptView } from '../receipt.js';
+import { readEach } from '../settings/store.js';
 import { empty, failure, head, table } from '../ui.js';
 import { url } from '../url.js';
 import { raiseChanges, withReturns } from './bill-actions.js';
@@ -90,6 +91,40 @@ async function unchangedBalance(id, query, signal) {
     return last && sums(amountRow('Opening balance', last.balance_minor, last.currency), closingRow(last));
 }
 
+/** The end of a trip's id tells rides of one minute apart. A receipt has the whole id. */
+const ID_END = 6;
+
+/**
+ * Returns the trip of an entry. The charge for a refund has it only in its reason.
+ * @param {StatementEntry} entry
+ */
+const tripOf = ({ trip_id, reason }) => trip_id ?? / of (trp_\w+)$/.exec(reason ?? '')?.[1];
+
+/**
+ * Returns when the rides that the entries concern have ended, by their trips. One that is before these days
+ * and has no receipt any more is missing.
+ * @param {StatementEntry[]} entries
+ * @param {AbortSignal} signal
+ */
+async function rideTimes(entries, signal) {
+    const rides = entries.filter(({ kind }) => kind === 'RIDE');
+    const times = new Map(rides.map((ride) => [tripOf(ride), ride.at_ms]));
+    const earlier = [...new Set(entries.flatMap((it) => tripOf(it) ?? []))].filter((id) => !times.has(id));
+    await readEach(earlier, async (id) => {
+        const options = { signal, retry_timeout_ms: 0 };
+        const receipt = await get(url('/v1/trips/{id}/receipt', { id }), options).catch(() => null);
+        if (receipt) times.set(id, receipt.ended_at_ms);
+    });
+    return times;
+}
+
+/**
+ * Returns true for a cash ride whose driver got no cash. Cash that they keep would lower the change.
+ * @param {StatementEntry} entry
+ */
+const isUnpaidCash = ({ payment_method, is_fee, total_minor, driver_minor, change_minor }) =>
+    payment_method === 'CASH' && !is_fee && !!total_minor && change_minor === driver_minor;
+
 /** @type {Paper} */
 async function statement(driver, query, _, signal) {
     const path = url('/v1/drivers/{id}/statement', {
@@ -110,13 +145,20 @@ async function statement(driver, query, _, signal) {
         kind: 'number',
         cell: (row) => (typeof of(row) === 'number' ? money(of(row) ?? 0, row.currency) : null),
     });
+    const times = await rideTimes(entries, signal);
     /** @param {StatementEntry} entry */
-    const what = ({ kind, is_fee, payment_method, reason }) => {
+    const what = (entry) => {
+        const { kind, is_fee, payment_method, reason } = entry;
         const method = payment_method ? `, ${(METHODS[payment_method] ?? '').toLowerCase()}` : '';
+        const trip = tripOf(entry);
+        const ride_ms = trip && kind !== 'RIDE' && times.get(trip);
+        const when = ride_ms ? ` of ${dateAndTime(ride_ms, found.time_zone)}` : '';
         return h(
             'span',
             (is_fee ? 'Cancellation fee' : KINDS[kind]) + method,
+            isUnpaidCash(entry) && ', not paid in the car',
             h('small', reason?.replace(/ of trp_\w+$/, '')),
+            trip && h('small', `Trip …${trip.slice(-ID_END)}${when}`),
         );
     };
     /** @type {Column<StatementEntry>[]} */

@@ -144,6 +144,8 @@ await scenario({ payments: true, settings }, async (stage) => {
     // The driver has earned 28.00, and has 12.00 of it in cash.
     await page.open(`/console/#/reports/statement/${dee.id}?${days}`);
     await page.see('€16.00', '.sums .total');
+    await page.see('Ride, cash, not paid in the car');
+    await page.see(new RegExp(`Earnings withheld\\s+Trip …${trip_id.slice(-6)} of \\w`));
     await page.audit('books-statement');
 
     // The sums above do not have this ride, whose fare the bank takes back.

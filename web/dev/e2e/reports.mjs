@@ -172,6 +172,8 @@ await scenario({ city: { seller: SELLER }, settings }, async (stage) => {
     // The statement ends at the driver's balance, also in pages of one entry.
     await page.click('Statement');
     await page.see('Statement for Dee Virta');
+    await page.see(new RegExp(`Refund\\s+Trip …${cash.trip_id.slice(-6)} of \\w`));
+    assert.doesNotMatch(await page.text('.paper'), /not paid/);
     await page.audit('reports-statement');
     await printed(page, 'reports-statement-print');
     const [{ balance_minor, held_minor }] = (await stage.api('GET', `/v1/drivers/${dee.id}`)).balances;
