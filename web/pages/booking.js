@@ -498,7 +498,7 @@ function bill(receipt, payment) {
                     includedTaxRow(receipt),
                     ...laterRows(receipt),
                     platform_fee_minor ? amountRow('Platform fee', platform_fee_minor, currency) : null,
-                    driver_minor ? amountRow('Driver gets', driver_minor, currency) : null,
+                    driver_minor ? amountRow("Driver's part of the bill", driver_minor, currency) : null,
                 ),
             ),
             facts([

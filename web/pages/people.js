@@ -508,7 +508,7 @@ async function driver({ main, signal, id }) {
                         cell: (row) => amount(row.total_minor, row.currency),
                     },
                     {
-                        name: 'Driver gets',
+                        name: "Driver's part",
                         kind: 'number',
                         cell: (row) => amount(row.driver_minor, row.currency),
                     },

@@ -70,6 +70,7 @@ await scenario({ payments: true, settings }, async (stage) => {
     );
     await submit('Refund', { 'Amount in EUR': '6', 'Charge to the driver': '4' });
     await page.see('€1.00', '.aside');
+    await page.see(/Driver's part of the bill\s+€8.00/, '.receipt');
 
     const raised = await open(hotel, 'ACCOUNT');
     const become = async (role) => {
