@@ -305,8 +305,10 @@ export function filled(place, signal, load) {
 
 /**
  * @typedef {{ name: string, label: string, value?: string, hint?: string, optional?: boolean,
- *     options?: [string, string][], rows?: number, max?: number, type?: 'date' }} Field
- *     `rows` shows so many options at once
+ *     options?: [string, string][], rows?: number, max?: number, max_bytes?: number,
+ *     type?: 'date' }} Field
+ *     `rows` shows so many options or lines at once. `max` counts characters, and `max_bytes` replaces it
+ *     for a text that the node limits in bytes of UTF-8
  */
 
 /**
@@ -356,7 +358,7 @@ export function change({ title, text, button, danger = false, fields = [], run }
                 submit.removeAttribute('aria-busy');
             }
         };
-        // Ctrl+Enter confirms wherever the focus is, and Enter does so in any field.
+        // Ctrl+Enter confirms wherever the focus is, and Enter does so in any field of one line.
         const onkeydown = (/** @type {KeyboardEvent} */ event) => {
             const confirms = event.ctrlKey || event.metaKey || event.target instanceof HTMLSelectElement;
             if (event.key !== 'Enter' || !confirms) return;
@@ -410,13 +412,21 @@ export function showDialog(dialog, stays, escaped) {
     dialog.showModal();
 }
 
+/** Returns how many characters of a text fit into so many bytes. @param {string} text @param {number} bytes */
+function fitting(text, bytes) {
+    const { read } = new TextEncoder().encodeInto(text, new Uint8Array(bytes));
+    return Array.from(text.slice(0, read)).length;
+}
+
 /** @param {Field} field */
-function field({ name, label, value = '', hint, optional = false, options, rows, max = 256, type }) {
+function field({ name, label, value = '', hint, optional = false, options, rows, type, ...limits }) {
     const attributes = { name, required: !optional, autocomplete: 'off' };
     // `maxlength` would drop the end of a pasted text without a word.
     const excess = h('p', { class: 'bad', 'aria-live': 'polite' });
     const oninput = (/** @type {{ target: HTMLInputElement }} */ { target }) => {
-        const length = Array.from(target.value.trim()).length;
+        const text = target.value.trim();
+        const length = Array.from(text).length;
+        const max = limits.max_bytes ? fitting(text, limits.max_bytes) : (limits.max ?? 256);
         excess.textContent = length > max ? `This has ${length} characters, and at most ${max} fit.` : '';
         target.setCustomValidity(excess.textContent);
     };
@@ -426,7 +436,9 @@ function field({ name, label, value = '', hint, optional = false, options, rows,
               { ...attributes, size: rows },
               ...options.map(([key, text]) => h('option', { value: key, selected: key === value }, text)),
           )
-        : h('input', { ...attributes, type, value, oninput });
+        : rows
+          ? h('textarea', { ...attributes, rows, oninput }, value)
+          : h('input', { ...attributes, type, value, oninput });
     return h(
         'div',
         { class: 'field' },

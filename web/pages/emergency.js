@@ -254,7 +254,8 @@ function changes({ taps, link: address }, path, again) {
         title: 'Add a note',
         text: 'All who handle the emergency see it.',
         button: 'Add',
-        fields: [{ name: 'text', label: 'Note' }],
+        // The node cuts a longer note without a word.
+        fields: [{ name: 'text', label: 'Note', rows: 5, max_bytes: 1_024, hint: 'Ctrl+Enter adds it.' }],
         run: ({ text }) => request('POST', path.join('/notes'), { body: { text } }),
     });
     const close = act({
@@ -298,7 +299,7 @@ function log({ notes, deliveries, decisions }) {
             [
                 { name: 'Time', kind: 'main', cell: (row) => time(row.at_ms) },
                 { name: 'By', cell: (row) => row.by },
-                { name: 'What', kind: 'wide', cell: (row) => row.text },
+                { name: 'What', kind: 'wide', cell: (row) => h('span', { class: 'lines' }, row.text) },
             ],
             rows,
         ),
