@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import { saved } from '../downloads.mjs';
 import { eventually } from '../processes.mjs';
-import { PLACES, scenario } from '../stage.mjs';
+import { CITY, PLACES, scenario } from '../stage.mjs';
 import { corner } from '../town.mjs';
 
 await scenario({}, async (stage) => {
@@ -75,6 +75,22 @@ await scenario({}, async (stage) => {
     );
     const office = await stage.browser();
     await office.signIn('operator');
+
+    // A verification ends with its last day in the city, whatever the browser's time zone is.
+    const rui = await stage.driver({ name: 'Rui Costa', kyc_verified: false });
+    const year = new Date().getFullYear() + 2;
+    await office.open(`/console/#/drivers/${rui.id}`);
+    await office.click('Verify');
+    await office.until(`document.querySelector('dialog [type=date]:required')`);
+    await office.run(`document.querySelector('dialog [type=date]').value = '${year}-05-17'`);
+    await office.click('[open] [type=submit]');
+    const until_ms = await eventually(
+        'the driver is verified',
+        async () => (await stage.api('GET', `/v1/drivers/${rui.id}`)).kyc_until_ms,
+    );
+    const until = new Date(until_ms).toLocaleString('sv', { timeZone: CITY.time_zone });
+    assert.equal(until.slice(0, 16), `${year}-05-17 23:59`);
+
     const exported = async ({ id }) => {
         await office.open(`/console/#/${id.startsWith('drv_') ? 'drivers' : 'riders'}/${id}`);
         await office.see(id.startsWith('drv_') ? 'Dee Virta' : 'Ada Lind', 'main h1');

@@ -188,6 +188,8 @@ await scenario({ city: { seller: SELLER }, settings }, async (stage) => {
         entries.map(({ kind }) => kind),
         ['DEPOSIT', 'DEBIT', 'RIDE', 'RIDE'],
     );
+    // The reason may name the rider, and the statement outlasts their erasure.
+    assert.equal(entries[1].reason, `Refund of ${cash.trip_id}`);
     assert.equal(entries[0].balance_minor, balance_minor + held_minor);
     assert.equal(sum(entries.map(({ change_minor }) => change_minor)), balance_minor + held_minor);
     await page.see(`€${((balance_minor + held_minor) / 100).toFixed(2)}`, '.sums .total');
