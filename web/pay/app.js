@@ -106,7 +106,7 @@ function details(bill) {
 function choices(bill) {
     const { status, payment_method } = bill;
     if (status === 'PAID') return [note(t('This bill is paid. Thank you.'))];
-    if (status === 'WRITTEN_OFF') return [note(t('The office has waived this bill.'))];
+    if (status === 'WRITTEN_OFF') return [note(t('You do not have to pay this bill.'))];
     const label = { WALLET: t('Pay from your wallet'), ACCOUNT: t('Charge it to the account') }[
         payment_method
     ];

@@ -346,7 +346,7 @@ function paymentText({ payment_id, payment_status, payment_method }) {
     if (payment_status === 'PENDING')
         return payment_method === 'CASH' ? t('Please pay your driver in cash') : '';
     if (payment_status === 'FAILED' || payment_status === 'WAITING') return t('Not paid yet');
-    if (payment_status === 'WRITTEN_OFF') return t('The office has waived this bill.');
+    if (payment_status === 'WRITTEN_OFF') return t('You do not have to pay this bill.');
     return payment_status === 'PAID' ? (PAID[payment_method ?? ''] ?? t('Paid')) : '';
 }
 
