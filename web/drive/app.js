@@ -41,6 +41,7 @@ import { canRing } from './ringer.js';
 import {
     applied,
     currentJob,
+    hidesOffers,
     isOnDuty,
     offer,
     readShift,
@@ -264,7 +265,8 @@ function screen() {
     const job = currentJob();
     const advice = currentAdvice();
     followHail();
-    const isOffered = offer && !isOwnOffer() && (Date.now() < offer.until_ms || isPending('accept'));
+    const isOffered =
+        offer && !isOwnOffer() && !hidesOffers() && (Date.now() < offer.until_ms || isPending('accept'));
     const shown = offer && isOffered ? offerScreen(offer) : job ? jobScreen(job) : idleScreen(advice);
     const cars = here.last ? [{ id: 'own', ...here.last }] : [];
     return {

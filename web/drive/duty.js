@@ -16,6 +16,7 @@ import {
     followRoute,
     hasBegun,
     isBeforeStart,
+    hidesOffers,
     isOnDuty,
     offer,
     readCharge,
@@ -61,7 +62,7 @@ let ticksWithoutSocket = 0;
 let isCheckingGap = false;
 
 const isWorking = () => isOnDuty() && !document.hidden;
-const ringIfOffered = () => ringIf(isWorking() && !!offer && Date.now() < offer.until_ms);
+const ringIfOffered = () => ringIf(isWorking() && !!offer && !hidesOffers() && Date.now() < offer.until_ms);
 
 export function startDuty() {
     let ticks = 0;

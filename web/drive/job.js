@@ -326,9 +326,10 @@ function stopTitle({ action, trip_id }) {
 
 /**
  * The remaining stops. The order is advice, so a tap on the stop of another trip turns to that one.
+ * A late ride must end first.
  * @param {Trip} trip
  */
-function itinerary({ trip_id: current }) {
+function itinerary({ trip_id: current, late_ride }) {
     const stops = stopsAhead();
     if (shift.jobs.length < 2 && !stops.some(({ action }) => action === 'STOP')) return null;
     const line = (/** @type {ItineraryStop} */ stop) => {
@@ -343,7 +344,7 @@ function itinerary({ trip_id: current }) {
             title: stopTitle(stop),
             detail: nameOf(stop.place),
             end,
-            onclick: stop.trip_id === current ? undefined : turn,
+            onclick: stop.trip_id === current || late_ride ? undefined : turn,
         });
     };
     return h('div', { class: 'plan' }, h('h2', t('Your stops')), rows(...stops.map(line)));

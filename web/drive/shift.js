@@ -109,10 +109,22 @@ export function stopsAhead() {
     });
 }
 
+/** Returns the job whose late ride is under way. No itinerary has its stops. */
+export const lateJob = () => shift.jobs.find((job) => job.trip.late_ride && hasBegun(shownTrip(job)));
+
 /**
- * Returns the job on the screen: one that has ended, else the driver's choice, else that of the next stop.
+ * Returns true if offers must stay off the screen: during a late ride, and during a ride that may turn out to
+ * be one, because its Start is still on the way.
+ */
+export const hidesOffers = () =>
+    !!lateJob() || shift.jobs.some((job) => isBeforeStart(job.trip) && hasBegun(shownTrip(job)));
+
+/**
+ * Returns the job on the screen: a late ride under way, else one that has ended, else the driver's choice,
+ * else that of the next stop.
  */
 export const currentJob = () =>
+    lateJob() ??
     shift.jobs.find((job) => isOver(job.isPutAside ? job.trip : shownTrip(job))) ??
     jobOf(shift.chosen) ??
     jobOf(stopsAhead()[0]?.trip_id) ??
