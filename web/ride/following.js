@@ -36,7 +36,7 @@ import { url } from '../url.js';
 import { local, offsetIfRepeated } from '../zones.js';
 import { setDraft } from './draft.js';
 import { openReceipt } from './history.js';
-import { follow, isLost, isOpen, update } from './journey.js';
+import { follow, isLost, isOpen, lateRide, update } from './journey.js';
 import { editPlaces } from './places.js';
 import { billNotes, hasManyRides, rider } from './rider.js';
 import { askTip, lateTipButton } from './tip.js';
@@ -58,7 +58,7 @@ const AWAY_M = 500;
 /** @param {Journey} journey */
 const positionAge = ({ car, seen }) => (car && seen ? Date.now() - seen.local_ms : 0);
 /** @param {Trip} trip */
-const hasBegun = ({ status }) => status === 'IN_PROGRESS' || status === 'PAUSED';
+export const hasBegun = ({ status }) => status === 'IN_PROGRESS' || status === 'PAUSED';
 /** @param {Trip} trip */
 const stopsAhead = ({ stops = [] }) => stops.filter(({ status }) => status === 'AHEAD');
 /** @param {Trip} trip */
@@ -217,6 +217,7 @@ function searching(journey) {
                 ];
     return [
         ...head,
+        ...(lateRide?.(journey) ?? []),
         codeNote(t('Handover code'), delivery?.code),
         stopList(journey.booking),
         priceLine(journey),
@@ -320,9 +321,11 @@ function underWay(journey, trip, caller) {
         h('div', { 'aria-live': 'polite' }, headline(journey, trip)),
         journey.safety === 'asked' && safetyQuestion(trip, caller),
         carNote(journey, trip),
-        !!trip.follows_lost_car &&
-            !hasBegun(trip) &&
-            note(t('Are you in the first car already? Then cancel this one, free of charge.')),
+        ...(lateRide?.(journey) ?? [
+            !!trip.follows_lost_car &&
+                !hasBegun(trip) &&
+                note(t('Are you in the first car already? Then cancel this one, free of charge.')),
+        ]),
         h(
             'div',
             { class: 'person' },
@@ -339,8 +342,8 @@ function underWay(journey, trip, caller) {
     ];
 }
 
-/** @param {Trip} trip */
-function paymentText({ payment_id, payment_status, payment_method }) {
+/** @param {Pick<Trip, 'payment_id' | 'payment_status' | 'payment_method'>} trip */
+export function paymentText({ payment_id, payment_status, payment_method }) {
     if (payment_status === 'PROCESSING')
         return rider.debt?.payment_id === payment_id ? t('Not paid yet') : t('Charging your card…');
     if (payment_status === 'PENDING')
@@ -425,25 +428,24 @@ function failed(journey) {
                 )
               : lead(
                     t('Booking cancelled'),
-                    booking.cancelled_by === 'RIDER' ? '' : t('We could not serve this booking.'),
+                    booking.cancelled_by === 'RIDER'
+                        ? ''
+                        : trip
+                          ? t('We have cancelled it. If you are in the car, your ride shows here later.')
+                          : t('We could not serve this booking.'),
                 );
-    const fee = trip && !trip.late_ride && (journey.payment?.total_minor ?? trip.cancellation_fee_minor);
+    const late = lateRide?.(journey);
+    const isLate = trip?.trip_id === journey.late?.trip.trip_id;
+    const fee = trip && !isLate && (journey.payment?.total_minor ?? trip.cancellation_fee_minor);
     return [
-        head,
+        ...(late ?? [head]),
         trip &&
             !!fee &&
             note(
                 h('strong', t('Cancellation fee: {amount}.', { amount: money(fee, trip.currency) }), ' '),
                 paymentText(trip),
             ),
-        !!trip?.late_ride &&
-            !!trip.cancellation_fee_minor &&
-            note(
-                t(
-                    'Your driver reports that you rode all the same. If you pay that ride, its fee is returned.',
-                ),
-            ),
-        billNotes(),
+        !late && billNotes(),
         actions(button(t('Book again'), again), button(t('Done'), goHome, 'main')),
     ];
 }

@@ -3,7 +3,7 @@
 
 import { events, Refusal } from '../api.js';
 import { background, backoff, call, codeOf, network, origin, setSilent } from '../phone/network.js';
-import { render, say } from '../phone/shell.js';
+import { complain, render, say } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
 import { advance, legOf } from '../route.js';
 import { t } from '../texts.js';
@@ -28,6 +28,7 @@ import { readRider } from './rider.js';
  * @property {boolean} [was_unpaid] true if the payment has failed, so it may be settled by another method
  * @property {Payment} [payment] is read only if the bill has waited or failed, because the office may then
  *     reduce it
+ * @property {import('./late.js').LateRide} [late]
  * @property {boolean} [all_busy] true if the rider has to wait for a car to become free
  * @property {number} [wait_max_s] how long the booking waits for one at most, if this page has made it
  * @property {number} [stars] the rider's rating
@@ -47,6 +48,8 @@ const RESTORE_MS = 60_000;
 
 /** @type {Journey | null} */
 export let journey = null;
+/** Is loaded after a cancellation. @type {typeof import('./late.js').lateRide | undefined} */
+export let lateRide;
 let listening = new AbortController();
 /** Since when there is no stream. @type {number | null} */
 let downSince = null;
@@ -99,6 +102,7 @@ export async function startJourney() {
     setInterval(noteLongSearch, POLL_MS);
     setInterval(watchCar, POLL_MS);
     const stored = await recall('journey');
+    if (stored?.late) await import('./late.js').catch(complain);
     if (stored) open(stored);
 }
 
@@ -123,6 +127,11 @@ function open(next) {
 /** @param {Partial<Journey>} changes */
 export function update(changes) {
     if (journey) Object.assign(journey, changes);
+    if (!lateRide && (journey?.booking.replaces || journey?.trip?.status === 'CANCELLED'))
+        void import('./late.js').then((module) => {
+            ({ lateRide } = module);
+            render();
+        }, complain);
     render();
     return remember('journey', journey);
 }

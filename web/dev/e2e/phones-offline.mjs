@@ -1,7 +1,7 @@
 // Phones lose their network. An SOS that is pressed meanwhile arrives afterwards, also across a reload, and a
 // driver is told of the time without positions. A whole ride without a network costs what the phone has
-// shown, and one that the office ends after a dead zone is billed by its whole way. A ride that its rider
-// cancels in a dead zone gets its bill. The service worker shows a push.
+// shown, and one that the office ends after a dead zone is billed by its whole way. A ride that is
+// cancelled in a dead zone gets its bill, and both pages show it. The service worker shows a push.
 
 import assert from 'node:assert/strict';
 import { METRES_PER_DEGREE } from '../../geo.js';
@@ -122,10 +122,8 @@ async function rideOffline(stage, driver, { token }) {
     });
 }
 
-/** The rider cancels in the car, whose Start waits for the network. The driver then collects no cash. */
-async function cancelInDeadZone(stage, driver, rider, dee, { token }) {
-    await setHidden(driver, false);
-    await driver.click('Cash received');
+/** Books a ride to the north, and lets the driver start it without a network. Returns the booking. */
+async function startInDeadZone(stage, driver, rider, dee, { token }) {
     const [pickup, destination] = [fromStation(80, 40), fromStation(160, 40)];
     await driveTo(stage, driver, dee, pickup);
     const book = () => stage.api('POST', '/v1/bookings', { pickup, destination }, { token });
@@ -136,20 +134,106 @@ async function cancelInDeadZone(stage, driver, rider, dee, { token }) {
     await driver.click('Start the ride');
     await driver.see('Drop off Ada');
     await rider.open('/ride/');
+    await rider.see('Dee is here');
+    return stage.api('GET', `/v1/bookings/${booking_id}`);
+}
+
+/** Waits for a text that the rider's page polls for. A return to the page makes it ask at once. */
+const seePolled = (rider, pattern) =>
+    eventually(`the rider reads ${pattern}`, async () => {
+        await rider.run('document.dispatchEvent(new Event("visibilitychange"))');
+        return pattern.test(await rider.text());
+    });
+
+/** The rider cancels in the car, for a fee. The driver collects no cash, and the office does. */
+async function cancelByRider(stage, driver, rider, { trip_id }) {
     for (const label of ['Cancel', 'Yes, cancel']) await rider.click(label);
-    await rider.see('Booking cancelled');
+    await rider.see(/Booking cancelled[^]*Cancellation fee/);
     for (const north_m of [120, 160]) await recordAt(driver, fromStation(north_m, 40));
     for (const label of ['End the ride', 'Confirm', 'Not paid', 'Confirm']) await driver.click(label);
     await driver.offline(false);
     await driver.see(/Ride complete[^]*cancelled while you had no connection/);
     await driver.audit('drive-late-end');
     await rider.reload();
-    await rider.see('its driver reports that you rode');
+    await rider.see(/If you pay this ride, the cancellation fee[^]*its driver reports that you rode/);
     await rider.audit('ride-late-bill');
 
-    const { trip_id } = await stage.api('GET', `/v1/bookings/${booking_id}`);
-    const { trip_summary, payment_status } = (await stage.api('GET', `/v1/trips/${trip_id}`)).late_ride;
-    assert.deepEqual([trip_summary.distance_km, payment_status], [0.08, 'WAITING']);
+    const { late_ride } = await stage.api('GET', `/v1/trips/${trip_id}`);
+    assert.deepEqual([late_ride.trip_summary.distance_km, late_ride.payment_status], [0.08, 'WAITING']);
+    await stage.api('POST', `/v1/payments/${late_ride.payment_id}/cash`, {});
+    await seePolled(rider, /paid in cash[^]*You do not have to pay the cancellation fee of \D+4\.00/);
+    assert.equal(Number((await rider.text('.total strong')).replace(/\D/g, '')), late_ride.fare.total_minor);
+    await rider.gone('is unpaid');
+    await rider.screenshot('ride-late-paid');
+    await rider.click('Receipt');
+    await rider.see('Distance', '.receipt');
+}
+
+/** The desk cancels, and the network returns during the ride. Neither an offer nor another job hides it. */
+async function cancelByDesk(stage, driver, rider, { booking_id }) {
+    await stage.api('POST', `/v1/bookings/${booking_id}/cancel`, {});
+    await rider.see('If you are in the car');
+    await driver.offline(false);
+    await driver.see('cancelled while you had no connection');
+    await seePolled(rider, /On your way\s+Dee reports that you are in their car/);
+    await rider.screenshot('ride-late-aboard');
+
+    // The cluster gives such a driver other work only in a race, so the test hands it to the page.
+    const withShift = (script) =>
+        driver.run(`return import(new URL('shift.js', document.querySelector('script[src]').src))
+            .then(async ({ shift, setOffer }) => { ${script} })`);
+    const shown = await withShift(`const [job] = shift.jobs, { pickup, destination } = job.trip;
+        const trip = { ...job.trip, trip_id: 'trp_1', status: 'CANCELLED', late_ride: null };
+        shift.jobs.unshift({ steps: [], trip });
+        const times = { shown_ms: 90_000, expires_in_ms: 90_000 };
+        setOffer({ offer_id: 'ofr_1', booking_id: 'bkg_1', pickup, destination, ...times });
+        await new Promise((resolve) => setTimeout(resolve, 100));
+        const text = document.body.innerText;
+        shift.jobs.shift();
+        setOffer(null);
+        return text;`);
+    assert.match(shown, /Drop off Ada[^]*End the ride/);
+
+    for (const label of ['End the ride', 'Confirm', 'Cash received']) await driver.click(label);
+    await seePolled(rider, /Your ride has ended[^]*paid in cash/);
+    assert.doesNotMatch(await rider.text(), /could not serve|We have cancelled/);
+}
+
+/** A second car is on its way when the first driver's ride arrives. Scripts drive both, to save time. */
+async function replaceCar(stage, rider, { token }) {
+    const [pickup, destination] = [PLACES.hotel, PLACES.cafe];
+    const [cy, eli] = await Promise.all(
+        ['Cy Aho', 'Eli Koski'].map((name) => stage.driver({ name, at: pickup })),
+    );
+    await cy.online();
+    await stage.api('POST', '/v1/bookings', { pickup, destination }, { token });
+    const path = `/v1/trips/${(await cy.accept()).trip_id}`;
+    await cy.arrive();
+    await eli.online();
+    await stage.api('POST', `${path}/another-car`, {});
+    await eli.accept();
+    await rider.open('/ride/');
+    await rider.see('Eli is on the way');
+    const late = { token: cy.token, headers: { 'x-step-age-ms': '100' } };
+    for (const step of ['start', 'end']) await stage.request('POST', `${path}/${step}`, {}, late);
+    await seePolled(rider, /Eli is on the way[^]*Cy reports that you rode[^]*is waiting[^]*Object/);
+    await rider.audit('ride-late-second-car');
+    for (const label of ['Cancel the second car', 'Yes, cancel']) await rider.click(label);
+    await rider.see(/Your ride has ended[^]*No other car is coming[^]*Object/);
+    await rider.screenshot('ride-late-no-second-car');
+}
+
+/** Three trips are cancelled while their Start waits for the network, and each becomes a late ride. */
+async function cancelInDeadZone(stage, driver, rider, dee, ada) {
+    const tariff = { minimum_minor: 0, cancel_free_ms: 0 };
+    await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] }, [
+        { where: { vehicles: ['SEDAN'] }, set: { tariff } },
+    ]);
+    await setHidden(driver, false);
+    await driver.click('Cash received');
+    for (const cancel of [cancelByRider, cancelByDesk])
+        await cancel(stage, driver, rider, await startInDeadZone(stage, driver, rider, dee, ada));
+    await replaceCar(stage, rider, ada);
 }
 
 await scenario({ settings }, async (stage) => {
