@@ -1,5 +1,6 @@
 // A rider pays for three rides, through a payment service that takes seconds and a bank that wants each
-// charge confirmed. Each fare and each tip is charged once.
+// charge confirmed. Another pays through a link, without a saved card. Each fare and each tip is charged
+// once.
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -112,6 +113,21 @@ async function objectByLink(stage, page, ada, dee) {
     return [500];
 }
 
+/** A rider without any card leaves the cash unpaid. Their link takes a card on the provider's page. */
+async function payWithoutCard(stage, page, dee) {
+    const bo = await stage.rider({ name: 'Bo Berg' });
+    const body = { pickup: corner(3, 7), destination: corner(4, 7), payment_method: 'CASH' };
+    await stage.api('POST', '/v1/bookings', body, { token: bo.token });
+    const { fare } = await dee.serve(undefined, { paid: false });
+    await page.open(/http\S+\/pay\/#[\w-]+/.exec(await stage.sms.to(bo.phone, /\/pay\/#/))[0]);
+    await page.see('they got no cash');
+    await page.click('Pay by card');
+    await page.fill('Card number', '4242 4242 4242 4242');
+    await page.click('Save card');
+    await page.see('This bill is paid');
+    return [fare.total_minor];
+}
+
 /**
  * The rider books 200 m and rides 900 m, of which 500 m have no fix. They pay the waiting bill, and add a
  * tip.
@@ -184,6 +200,7 @@ await scenario({ payments: true, sms: true, settings }, async (stage) => {
     const due = [
         ...(await confirmAtBank(stage, rider, dee)),
         ...(await objectByLink(stage, rider, ada, dee)),
+        ...(await payWithoutCard(stage, rider, dee)),
     ];
     await Promise.all([dee.offline(), parked]);
     await driver.click('Go online');
