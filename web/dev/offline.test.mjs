@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { amountDue } from '../drive/offline.js';
+import { amountDue, fromPickup } from '../drive/offline.js';
 import { isCurrent } from '../phone/fix.js';
 
 const east = (metres) => ({ lat: 0, lng: metres / 111_319.5 });
@@ -100,4 +100,26 @@ test('start and end take the old fix of a parked car, but none that is coarse or
     assert(!isCurrent({ ...parked, speed_kmh: 50 }, 0, 8_000));
     assert(!isCurrent({ ...parked, accuracy_m: 101 }, 0, 0));
     assert(!isCurrent(parked, 60_000, 60_000));
+});
+
+const startAt = (location) => ({ path: '/start', pressed_ms: 60_000, body: { location } });
+const JOB = { trip: TRIP, at_pickup_ms: 20_000 };
+
+test('a Start that is pressed away from the pickup counts from when the car left there', () => {
+    const moved = { path: '/start', pressed_ms: 20_000, body: { location: TRIP.pickup } };
+    assert.deepEqual(fromPickup(JOB, startAt(east(310))), moved);
+});
+
+test('a Start stays near the pickup, without a position, or if the car never was at the pickup', () => {
+    for (const [job, step] of [
+        [JOB, startAt(east(290))],
+        [JOB, startAt(undefined)],
+        [{ trip: TRIP }, startAt(east(900))],
+    ])
+        assert.equal(fromPickup(job, step), step);
+});
+
+test('an End stays where it was pressed', () => {
+    const end = { path: '/end', pressed_ms: 90_000, body: { dropoff: east(900) } };
+    assert.equal(fromPickup(JOB, end), end);
 });
