@@ -35,7 +35,7 @@ use arc_swap::ArcSwap;
 use domain::payments::provider::Provider;
 use domain::policy::rulebook::Rulebook;
 use domain::seeded_bugs::SeededBugs;
-use ledger::{Pace, Partitions, TaskMonitor};
+use ledger::{BoxFuture, Pace, Partitions, TaskMonitor};
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::code::Refusal;
@@ -166,8 +166,9 @@ impl Runtime {
         &self,
         request: ActorRequest,
         context: Context,
-    ) -> impl Future<Output = Result<Vec<u8>, Refusal>> + Send {
-        self.admission.serve(request, context)
+    ) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+        // Without the box, the caller's crate would compile all actors again.
+        Box::pin(self.admission.serve(request, context))
     }
 
     /// Stops all tasks and actors. No durable state depends on them.

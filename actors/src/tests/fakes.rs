@@ -242,7 +242,7 @@ impl Router for Fakes {
             let found = self.found_by_peer.lock().take().unwrap();
             return Box::pin(async move { Ok(proto::codec::encode(&found)) });
         }
-        Box::pin(self.runtime.get().unwrap().serve(request, context))
+        self.runtime.get().unwrap().serve(request, context)
     }
 }
 

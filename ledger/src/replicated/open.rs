@@ -13,7 +13,7 @@ use super::settings::{Forked, RolledBack};
 use super::stats::{OldLeader, Takeovers};
 use super::workers::{PARALLEL_LOADS_MAX, Workers};
 use super::{OpenReplicatedError, Parts, Replicated, Settings};
-use crate::contract::Leadership;
+use crate::contract::{BoxFuture, Leadership};
 use crate::replicated::ReplicaPlacement;
 use crate::replicated::raft::fork::ForkDetector;
 use crate::replicated::raft::log::{self, GroupLog, StoredLog};
@@ -275,11 +275,25 @@ impl Replicated {
             monitor,
         });
         let ledger = Self(core);
-        ledger.start_stored_replicas(tails, kept).await?;
-        ledger.0.read_cluster();
-        ledger.begin_first_elections(&new_groups).await;
-        ledger.spawn_tasks();
+        ledger.start(tails, kept, new_groups).await?;
         Ok(ledger)
+    }
+
+    /// Starts the replicas and the tasks. Without the box, each crate that opens a ledger would
+    /// compile openraft again.
+    fn start(
+        &self,
+        tails: BTreeMap<GroupId, StoredLog>,
+        kept: BTreeMap<GroupId, LoadedSnapshot>,
+        new_groups: ReplicaPlacement,
+    ) -> BoxFuture<'_, Result<(), OpenReplicatedError>> {
+        Box::pin(async move {
+            self.start_stored_replicas(tails, kept).await?;
+            self.0.read_cluster();
+            self.begin_first_elections(&new_groups).await;
+            self.spawn_tasks();
+            Ok(())
+        })
     }
 
     /// Lets the preferred leader of each new group campaign at once. The others wait, because

@@ -65,7 +65,13 @@ impl Replicated {
         self.serve(from, body).await
     }
 
-    async fn serve(&self, from: NodeId, body: Body) -> LedgerResponse {
+    /// An `async fn` is compiled again in each crate that awaits it, with all that it calls. This
+    /// one reaches most of openraft, so the box keeps that code in this crate.
+    fn serve(&self, from: NodeId, body: Body) -> BoxFuture<'_, LedgerResponse> {
+        Box::pin(self.serve_body(from, body))
+    }
+
+    async fn serve_body(&self, from: NodeId, body: Body) -> LedgerResponse {
         let core = &self.0;
         match body {
             Body::Change(change) => self

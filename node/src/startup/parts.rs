@@ -75,7 +75,7 @@ impl Service<ActorRequest> for ActorService {
         request: ActorRequest,
         context: Context,
     ) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
-        Box::pin(self.0.serve(request, context))
+        self.0.serve(request, context)
     }
 }
 
