@@ -17,9 +17,19 @@ use proto::record::command::Command;
 use proto::record::logins::{Logins, LoginsChange, Person};
 use proto::rpc::{GetLogins, Submit};
 
-/// How long the request of a driver or of staff waits for the leader that knows their devices, in
-/// milliseconds.
+/// How long a request that [must go on](InDoubt::Admit) waits for the leader that knows its device,
+/// in milliseconds.
 const AT_WORK_TIMEOUT_MS: u32 = 200;
+
+/// What becomes of the request of a driver or of staff if the partition with their logins does not
+/// respond.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InDoubt {
+    /// It fails, and can be repeated.
+    Refuse,
+    /// It goes on, unless this node's replica shows a removal.
+    Admit,
+}
 
 impl Device {
     fn of_rider(principal: &Principal) -> Option<Self> {
@@ -30,8 +40,7 @@ impl Device {
         Self::of(principal.token().filter(|it| matches!(it.identity, Identity::Driver(_)))?)
     }
 
-    /// Returns the device of a driver or of staff. They must go on working while the partition
-    /// with their logins has no leader.
+    /// Returns the device of a driver or of staff.
     fn at_work(principal: &Principal) -> Option<Self> {
         Self::of(principal.token().filter(|it| !matches!(it.identity, Identity::Rider(_)))?)
     }
@@ -62,14 +71,17 @@ impl Device {
 }
 
 /// Fails with `UNAUTHENTICATED` if the caller's device was removed before this call.
-pub async fn check_write(http: &HttpState, principal: &Principal) -> Result<(), Refusal> {
-    if let Some(device) = Device::of_rider(principal) {
-        return refuse_removed(device.ask_leader(http, REQUEST_TIMEOUT_MS).await?);
+pub async fn check_write(
+    http: &HttpState,
+    principal: &Principal,
+    in_doubt: InDoubt,
+) -> Result<(), Refusal> {
+    if let Some(device) = Device::at_work(principal).filter(|_| in_doubt == InDoubt::Admit) {
+        let status = device.ask_leader(http, AT_WORK_TIMEOUT_MS).await.ok();
+        return status.or_else(|| device.local_status(http)).map_or(Ok(()), refuse_removed);
     }
-    let Some(device) = Device::at_work(principal) else { return Ok(()) };
-    // Trips, emergencies and an operator's repairs do not need this partition, and must go on.
-    let status = device.ask_leader(http, AT_WORK_TIMEOUT_MS).await.ok();
-    status.or_else(|| device.local_status(http)).map_or(Ok(()), refuse_removed)
+    let Some(device) = principal.token().and_then(Device::of) else { return Ok(()) };
+    refuse_removed(device.ask_leader(http, REQUEST_TIMEOUT_MS).await?)
 }
 
 /// Like [`check_write`] for a rider, but may miss a removal of the last seconds. It sends no
@@ -84,22 +96,29 @@ pub async fn check_read(http: &HttpState, principal: &Principal) -> Result<(), R
     Box::pin(http.devices.check(device, local, http.clock.mono(), ask_leader)).await
 }
 
-/// The same for a driver or staff, who are admitted without any answer.
-pub async fn check_read_at_work(http: &HttpState, principal: &Principal) -> Result<(), Refusal> {
+/// The same for a driver or staff.
+pub async fn check_read_at_work(
+    http: &HttpState,
+    principal: &Principal,
+    in_doubt: InDoubt,
+) -> Result<(), Refusal> {
     let Some(device) = Device::at_work(principal) else { return Ok(()) };
-    let local = device.local_status(http).unwrap_or(DeviceStatus::Unknown);
-    if local == DeviceStatus::SignedIn && http.host.is_in_sync(device.person.slot()) {
+    let local = device.local_status(http);
+    if local == Some(DeviceStatus::SignedIn) && http.host.is_in_sync(device.person.slot()) {
         return Ok(());
     }
-    let ask_leader = device.ask_leader(http, AT_WORK_TIMEOUT_MS);
-    Box::pin(http.devices.check(device, Some(local), http.clock.mono(), ask_leader)).await
+    let local = local.or((in_doubt == InDoubt::Admit).then_some(DeviceStatus::Unknown));
+    let timeout_ms = if local.is_some() { AT_WORK_TIMEOUT_MS } else { REQUEST_TIMEOUT_MS };
+    let ask_leader = device.ask_leader(http, timeout_ms);
+    Box::pin(http.devices.check(device, local, http.clock.mono(), ask_leader)).await
 }
 
 /// Returns true if an open stream or socket must end. It sends no message unless this node's
 /// replica shows a removal. Without a replica it is false, and a stream ends after a minute anyway.
 pub async fn ends_stream(http: &HttpState, principal: &Principal) -> bool {
     let local = principal.token().and_then(Device::of).and_then(|device| device.local_status(http));
-    local == Some(DeviceStatus::Removed) && Box::pin(check_write(http, principal)).await.is_err()
+    local == Some(DeviceStatus::Removed)
+        && Box::pin(check_write(http, principal, InDoubt::Admit)).await.is_err()
 }
 
 /// Fails with `OTHER_DEVICE` if the caller is a driver's device, and another one is in the car, or

@@ -2,16 +2,18 @@
 //! the endpoint's [`Access`](crate::access::Access). The limits that callers share are checked
 //! last, so that a forbidden request does not count against them.
 
-use super::access::{Authentication, DRIVER, GATEWAY, RIDER, Roles, Tenancy};
+use super::access::{Access, Authentication, DRIVER, GATEWAY, RIDER, Roles, Tenancy};
 use super::audit::AuditTrail;
+use super::devices::{self, InDoubt};
 use super::endpoint::{Endpoint, Gate, ResponseFuture};
 use super::extractors::{REQUEST_TIMEOUT_MS, parse_path_id};
+use super::history_start::EarlierRide;
 use super::principal::{Principal, unauthenticated};
 use super::problem::Problem;
 use super::proxies::client_address;
 use super::request_trace::{RequestTrace, Sampled, Untraced, tags_in_path};
 use super::state::HttpState;
-use super::{devices, guard, subprotocol};
+use super::{guard, subprotocol};
 use crate::auth::{Identity, TokenError, Verifier};
 use axum::RequestExt as _;
 use axum::extract::{MatchedPath, RawPathParams, Request};
@@ -109,7 +111,11 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
         endpoint.check_query(request.uri())?;
         let _read_permit = if is_sheddable { guard::admit_sheddable(http).await? } else { None };
         if !access.any_device {
-            check_device(http, &principal, request.method().is_safe()).await?;
+            let in_doubt = in_doubt(access, tenancy, &principal);
+            check_device(http, &principal, request.method().is_safe(), in_doubt).await?;
+            if let Some(ride) = request.extensions().get::<EarlierRide>().copied() {
+                Box::pin(ride.check(http)).await?;
+            }
         }
         Ok::<_, Problem>(endpoint.run(request, state).await)
     };
@@ -130,13 +136,25 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
     Ok(response)
 }
 
+/// Says whether a request goes on while nobody knows if its device has signed out. A driver's trip
+/// and an operator's repair do not need the partition with the logins, and must not wait for it.
+fn in_doubt(access: Access, tenancy: Tenancy, caller: &Principal) -> InDoubt {
+    let is_driving = matches!(tenancy, Tenancy::Trip) && !caller.is_staff();
+    if is_driving || access.before_ready { InDoubt::Admit } else { InDoubt::Refuse }
+}
+
 /// Refuses a device that has signed out.
-async fn check_device(http: &HttpState, caller: &Principal, is_read: bool) -> Result<(), Refusal> {
+async fn check_device(
+    http: &HttpState,
+    caller: &Principal,
+    is_read: bool,
+    in_doubt: InDoubt,
+) -> Result<(), Refusal> {
     if is_read {
         devices::check_read(http, caller).await?;
-        devices::check_read_at_work(http, caller).await
+        devices::check_read_at_work(http, caller, in_doubt).await
     } else {
-        Box::pin(devices::check_write(http, caller)).await
+        Box::pin(devices::check_write(http, caller, in_doubt)).await
     }
 }
 
@@ -171,7 +189,7 @@ pub async fn serve_emergency_service<S: Gate>(
             let served = async {
                 let agent = authorize(sender, roles, tenancy, tenants, &mut request).await?;
                 if let Some(http) = http {
-                    check_device(http, &agent, request.method().is_safe()).await?;
+                    check_device(http, &agent, request.method().is_safe(), InDoubt::Admit).await?;
                 }
                 Ok::<_, Problem>(endpoint.run(request, state).await)
             };
@@ -260,8 +278,11 @@ async fn authorize(
     principal.narrow_scope(tenants)?;
     // `RawPathParams` are percent-decoded, so we check the same id that the handler gets.
     let parameters = request.extract_parts::<RawPathParams>().await.ok();
-    let id = parameters.iter().flatten().find(|(name, _)| *name == "id");
-    check_tenancy(&principal, tenancy, id.map_or("", |(_, id)| id))?;
+    let id = parameters.iter().flatten().find(|(name, _)| *name == "id").map_or("", |(_, id)| id);
+    check_tenancy(&principal, tenancy, id)?;
+    if let Some(ride) = EarlierRide::in_path(&principal, tenancy, id) {
+        request.extensions_mut().insert(ride);
+    }
     request.extensions_mut().insert(principal.clone());
     Ok(principal)
 }

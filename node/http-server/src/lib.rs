@@ -27,6 +27,7 @@ pub mod extractors;
 mod fields;
 pub mod gate;
 pub mod guard;
+mod history_start;
 pub mod openapi;
 pub mod origin_check;
 pub mod paging;

@@ -10,6 +10,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::wallet;
 use http_server::access;
+use http_server::auth::Identity;
 use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use http_server::paging::PageQuery;
 use http_server::problem::Problem;
@@ -41,7 +42,10 @@ pub(crate) async fn read(
     let max = page.limit()?;
     let request = WalletEntries { rider, before: page.cursor()?.map(WallMs), max };
     let record = app.router.send(GetRider { rider }, call.context()).await.value()?;
-    let view = |reader, found: Vec<WalletEntry>| {
+    let start = record.history_start.as_ref().filter(|_| call.identity() == Identity::Rider(rider));
+    let since = start.map_or(WallMs(0), |start| start.at);
+    let view = |reader, mut found: Vec<WalletEntry>| {
+        found.retain(|entry| entry.at >= since);
         let last = found.last().filter(|_| found.len() == usize::from(max));
         Ok(Wallet {
             balances: rider_balances(reader, record)?.balances,

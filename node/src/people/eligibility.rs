@@ -21,12 +21,13 @@ use proto::rpc::{GetDriver, GetRider};
 use proto::{Code, DriverId, RiderId};
 
 /// Returns where the history of a rider begins, if the caller is that rider and may not see all.
+/// An export with `X-View-As` has all.
 pub(crate) async fn history_start(
     app: &App,
     call: &RequestContext,
     rider: RiderId,
 ) -> Result<Option<Box<HistoryStart>>, Problem> {
-    if !call.reader().is_rider(rider) {
+    if call.identity() != Identity::Rider(rider) {
         return Ok(None);
     }
     Ok(app.router.send(GetRider { rider }, call.context()).await.value()?.history_start)

@@ -42,7 +42,7 @@ pub(crate) async fn answer_safety_check(
 ) -> Reply {
     // A removed device may call for help, but must not end the check of the rider's new phone.
     if sent.value.safe {
-        devices::check_write(&app.http, &call).await?;
+        devices::check_write(&app.http, &call, devices::InDoubt::Refuse).await?;
     }
     let request = AnswerSafetyCheck { trip, rider: call.rider()?, safe: sent.value.safe };
     let served = app.router.send(request, call.context().within_ms(REQUEST_TIMEOUT_MS)).await;

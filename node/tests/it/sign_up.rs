@@ -6,7 +6,7 @@ use ledger::Ledger as _;
 use proto::RiderId;
 use proto::record::command::Command;
 use serde_json::{Value, json};
-use testkit::{Client, Response, WAIT_TIMEOUT, merged, until};
+use testkit::{Client, Response, WAIT_TIMEOUT, merged, text, until};
 use tokio::time::timeout;
 
 const ADA: &str = "+14105550123";
@@ -152,7 +152,9 @@ async fn a_caller_who_signs_up_sees_the_car_on_its_way_and_no_earlier_ride() {
     let regular = firm.regular("(410) 555-0123", &dee).await;
     let path = |rest: &str| format!("/v1/riders/{regular}/{rest}");
     office.put(&path("contact"), &json!({ "mail": "ada@example.com" })).await.ok();
+    let earlier = office.read(&path("bookings")).await["bookings"][0].clone();
     let open = office.book_with(&regular, &ride(0, 2_000, json!({}))).await;
+    let coming = office.accept(&dee).await;
     firm.clock.pass(1);
     assert_eq!(firm.sign_up(ADA).await.text("person"), regular);
 
@@ -165,7 +167,16 @@ async fn a_caller_who_signs_up_sees_the_car_on_its_way_and_no_earlier_ride() {
     assert_eq!((&rest["bookings"], &rest["next_cursor"]), (&json!([]), &json!(null)));
     assert!(!phone.get(&path("totals")).await.expect(200).text.contains("total_minor"));
     assert!(!phone.get(&path("contact")).await.expect(200).text.contains("example.com"));
-    assert_eq!(office.read(&path("bookings")).await["bookings"].as_array().unwrap().len(), 2);
+    let (booking, trip) = (text(&earlier["booking_id"]), text(&earlier["trip_id"]));
+    let by_id = ["", "/trail", "/receipt"].map(|rest| format!("/v1/trips/{trip}{rest}"));
+    for hidden in by_id.into_iter().chain([format!("/v1/bookings/{booking}")]) {
+        phone.get(&hidden).await.expect(404);
+        office.get(&hidden).await.expect(200);
+    }
+    phone.get(&format!("/v1/bookings/{open}")).await.expect(200);
+    phone.get(&format!("/v1/trips/{coming}")).await.expect(200);
+    let export = office.request(&format!("GET {}", path("bookings"))).header("x-view-as", &regular);
+    assert_eq!(export.send().await.ok()["bookings"].as_array().unwrap().len(), 2);
     firm.node.stop().await;
 }
 

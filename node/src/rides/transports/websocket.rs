@@ -187,7 +187,7 @@ pub(crate) async fn open(
     let mut city = None;
     redirect::check_driver_region(&app, context, driver, &mut city).await?;
     // The newest socket gets the offers, so opening one is a change.
-    Box::pin(devices::check_write(&app.http, &call)).await?;
+    Box::pin(devices::check_write(&app.http, &call, devices::InDoubt::Admit)).await?;
     let connection = app.sockets.open(driver, app.node, app.clock.wall());
     let session = connection.session;
     // An unknown driver is refused before the upgrade, so that the client can read the problem. If
@@ -336,7 +336,9 @@ impl OpenSocket {
             return Err(CloseReason::ClosedByServer(close_code::POLICY, refusal.detail));
         }
         // Unlike `check_signed_in`, this also notices a sign-out at a node without a replica.
-        let checked = devices::check_read_at_work(&self.app.http, &self.caller).await;
+        let checked =
+            devices::check_read_at_work(&self.app.http, &self.caller, devices::InDoubt::Admit)
+                .await;
         if checked.is_err_and(|refusal| refusal.code == Code::Unauthenticated) {
             return Err(signed_out());
         }
