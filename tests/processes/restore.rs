@@ -282,6 +282,31 @@ async fn an_erased_rider_is_not_in_the_restore_of_an_older_backup_and_no_file_ha
 }
 
 #[tokio::test]
+async fn an_erased_passenger_is_not_in_the_restore_of_an_older_backup() {
+    let fixture = BackupFixture::new(b"A");
+    let folder = fixture.path("backups");
+    let mut cluster = Cluster::start(1, &["--partitions=4", &fixture.flag()]).await;
+    let office = cluster.at(1);
+    let hotel = office.rider("hotel").await;
+    let mut bookings = Vec::new();
+    for (name, phone) in [(NAME, "+14105550142"), ("Bob Marsh", "+14105550143")] {
+        let mut body = booking_body(SQUARE);
+        body["passenger"] = json!({ "name": name, "phone": phone });
+        let booking = format!("/v1/bookings/{}", office.book_with(&hotel, &body).await);
+        office.post(&format!("{booking}/cancel"), &json!({})).await.ok();
+        bookings.push(booking);
+    }
+    let older = fixture.at(&cluster, &["backup", "create", &folder]).await;
+    let older = older.split(':').next().unwrap();
+    office.post("/v1/passengers/erase", &json!({ "phone": "+14105550142" })).await.ok();
+    fixture.at(&cluster, &["backup", "create", &folder]).await;
+
+    fixture.restore(&mut cluster, &[&folder, "--backup", older]).await;
+    assert!(!cluster.get(1, &bookings[0]).await.expect(200).text.contains(NAME));
+    assert!(cluster.get(1, &bookings[1]).await.expect(200).text.contains("Bob Marsh"));
+}
+
+#[tokio::test]
 async fn bad_backups_and_bad_places_are_refused_by_name() {
     let fixture = BackupFixture::new(b"A");
     let (folder, dir) = (fixture.path("backups"), fixture.path("restored"));

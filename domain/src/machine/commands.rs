@@ -369,7 +369,9 @@ impl Machine {
                     Ok(())
                 })
             }
-            Command::ErasePassenger { booker, numbers } => self.erase_passenger(booker, &numbers),
+            Command::ErasePassenger { booker, numbers, repeats } => {
+                self.erase_passenger(booker, &numbers, repeats)
+            }
             Command::SetAvoided { rider, entry, is_avoided } => {
                 self.update_rider(rider, |rider| avoided::set(rider, entry, is_avoided))
             }

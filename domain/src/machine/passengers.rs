@@ -81,8 +81,18 @@ impl Machine {
 
     /// Erases a passenger from a rider's bookings that are over. The others still need them, and
     /// get a new secret.
-    pub(super) fn erase_passenger(&mut self, booker: RiderId, numbers: &[Phone]) -> Outcome {
-        let numbers = Vec::from_iter(numbers.iter().map(Number::new));
+    pub(super) fn erase_passenger(
+        &mut self,
+        booker: RiderId,
+        numbers: &[Phone],
+        repeats: Option<PassengerId>,
+    ) -> Outcome {
+        let mut numbers = Vec::from_iter(numbers.iter().map(Number::new));
+        if let Some(id) = repeats {
+            let live = self.bookings_of(booker).filter_map(Number::of);
+            numbers.extend(live.filter(|it| self.passenger_ids(it, Some(booker)).contains(&id)));
+            self.passengers.remove(&id);
+        }
         for number in &numbers {
             for id in self.passenger_ids(number, Some(booker)) {
                 self.passengers.remove(&id);

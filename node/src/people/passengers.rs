@@ -87,7 +87,11 @@ impl<'a> Passenger<'a> {
         let Self { app, context, numbers, .. } = self;
         let bookers = self.find().await?.into_keys();
         let erasures = Vec::from_iter(bookers.map(|booker| async move {
-            let command = Box::new(Command::ErasePassenger { booker, numbers: numbers.clone() });
+            let command = Box::new(Command::ErasePassenger {
+                booker,
+                numbers: numbers.clone(),
+                repeats: None,
+            });
             app.router.send(Submit { command, idempotency: None }, *context).await.result
         }));
         if try_join_all(erasures).await?.is_empty() {

@@ -24,6 +24,7 @@ use super::payments::{
     BalanceChange, Card, CashReceiver, Charge, Debit, Earning, Refunds, Returned, Signature,
 };
 use super::people::party::{Party, Tombstone};
+use super::people::passengers::PassengerId;
 use super::phone_backup::RideCopy;
 use super::pricing::fare::{Breakdown, Currency, Fare};
 use super::pricing::surge::SurgeTable;
@@ -744,6 +745,9 @@ commands! {
         booker: RiderId,
         /// The ways in which their number may have been written.
         numbers: Vec<Phone>,
+        /// The secret that a later backup lacks, if a restore repeats an erasure. No record has the
+        /// number of that passenger.
+        repeats: Option<PassengerId>,
     } => Key::Rider(*booker);
     /// Keeps a rider and a driver apart, or ends that. Needs feature level 4.
     SetAvoided {

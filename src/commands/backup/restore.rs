@@ -18,7 +18,7 @@ use ledger::{
 };
 use node::print;
 use proto::codec;
-use proto::random::RandomSource as _;
+use proto::random::RandomSource;
 use proto::record::command::{Command, Proposal};
 use proto::record::{Key, Trip};
 use proto::units::Clock as _;
@@ -167,14 +167,13 @@ async fn write(
     let mut trips = Vec::new();
     for group in 1..=restore.partitions() {
         let image = backup.read_image(group).await?;
-        let erasures = match later {
-            Some(later) => erasures(
-                &image.live(),
-                &later.read_image(group).await.map_err(newest_backup_error)?.live(),
-            ),
-            None => Vec::new(),
-        };
-        erased += erasures.len();
+        let mut erasures = Vec::new();
+        if let Some(later) = later {
+            let later = later.read_image(group).await.map_err(newest_backup_error)?.live();
+            erasures = people_erased(&image.live(), &later);
+            erased += erasures.len();
+            erasures.extend(passengers_erased(&image.live(), &later, &rng));
+        }
         trips.extend(under_way(&image.live()));
         restore.add_image(&image, erasures)?;
     }
@@ -212,7 +211,7 @@ fn payments_off() -> NewDocument {
 }
 
 /// Returns the commands that repeat the erasures which a partition has in a later backup.
-fn erasures(restored: &LiveRecords, later: &LiveRecords) -> Vec<Vec<u8>> {
+fn people_erased(restored: &LiveRecords, later: &LiveRecords) -> Vec<Vec<u8>> {
     let prefix = Key::tombstones_prefix();
     let tombstones =
         later.starting_at(prefix.clone()).take_while(|(key, _)| key.starts_with(&prefix));
@@ -222,6 +221,24 @@ fn erasures(restored: &LiveRecords, later: &LiveRecords) -> Vec<Vec<u8>> {
         Some(codec::encode(&Proposal::new(None, command)))
     };
     tombstones.filter(|(key, value)| restored.get(key) != Some(value)).filter_map(command).collect()
+}
+
+/// Does the same for passengers. They have no tombstone, so this erases each one whose secret the
+/// later backup lacks. That secret may also have expired, together with all of its rides.
+fn passengers_erased(
+    restored: &LiveRecords,
+    later: &LiveRecords,
+    rng: &dyn RandomSource,
+) -> Vec<Vec<u8>> {
+    let command = |(key, _): (&[u8], &[u8])| {
+        let Key::Passenger(id) = Key::from_bytes(key).ok()? else { return None };
+        let command =
+            Command::ErasePassenger { booker: id.booker, numbers: Vec::new(), repeats: Some(id) };
+        later.get(key).is_none().then(|| {
+            codec::encode(&Proposal { secret: Some(rng.secret()), ..Proposal::new(None, command) })
+        })
+    };
+    restored.starting_at(Vec::new()).filter_map(command).collect()
 }
 
 fn under_way(live: &LiveRecords) -> impl Iterator<Item = Trip> {
