@@ -468,6 +468,7 @@ mod tests {
             review_reason: None,
             charge_at_ms: None,
             objected: false,
+            is_cut: false,
             objection: None,
             billed_minor: 1_186,
             status: PaymentStatus::Paid,

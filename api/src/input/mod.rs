@@ -143,6 +143,11 @@ impl Note {
 }
 
 impl SosNote {
+    /// Returns true if [`Self::normalize`] drops the end of the text.
+    pub fn is_too_long(&self) -> bool {
+        trim(&self.0).len() > TEXT_MAX
+    }
+
     /// Returns at most 1,024 bytes, with card numbers masked.
     pub fn normalize(&self) -> String {
         cut_and_mask(&trim(&self.0), TEXT_MAX)

@@ -91,6 +91,9 @@ pub struct Payment {
     /// The reasons that the payer gave for their objections, one on each line, and at most 20.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objection: Option<String>,
+    /// True if the objection of this request was too long, so that only its beginning was stored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut: bool,
     /// The amount to pay, tax included. It is less than `billed_minor` if the office has reduced
     /// the bill.
     pub total_minor: u64,

@@ -381,6 +381,9 @@ pub struct IncidentNote {
     pub agent: Option<String>,
     /// The text.
     pub text: String,
+    /// True if the note of this request was too long, so that only its beginning was stored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut: bool,
 }
 
 /// A try to inform a recipient, or a finished task. After a failure, the cluster tries again.

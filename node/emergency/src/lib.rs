@@ -764,7 +764,7 @@ impl Sos {
         let note = EntryKind::Note { agent: Some(agent.to_owned()), text: Private(text.clone()) };
         let entries = self.write(id, |_| Ok(vec![note])).await?;
         let at_ms = entries.first().map_or(0, |entry| entry.at.0);
-        Ok(api::IncidentNote { at_ms, agent: Some(agent.to_owned()), text })
+        Ok(api::IncidentNote { at_ms, agent: Some(agent.to_owned()), text, is_cut: false })
     }
 
     /// Records that an agent has done a task, such as phoning the caller. Does nothing if the task

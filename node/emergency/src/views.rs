@@ -112,10 +112,15 @@ pub(crate) fn details(
     for Entry { at: WallMs(at_ms), kind, .. } in events {
         match kind {
             EntryKind::Raised(raised) => {
-                notes.push(api::IncidentNote { at_ms, agent: None, text: raised.text.0 });
+                notes.push(api::IncidentNote {
+                    at_ms,
+                    agent: None,
+                    text: raised.text.0,
+                    is_cut: false,
+                });
             }
             EntryKind::Note { agent, text } => {
-                notes.push(api::IncidentNote { at_ms, agent, text: text.0 });
+                notes.push(api::IncidentNote { at_ms, agent, text: text.0, is_cut: false });
             }
             EntryKind::Delivery(update) if update.is_update() => {
                 latest_updates.insert(update.recipient.clone(), delivery(at_ms, update));

@@ -6,6 +6,7 @@ use crate::http::openapi;
 use crate::payments::charges::{self, require_idempotency_key, send_to_provider};
 use crate::payments::views;
 use api::input::Check;
+use api::input::Note;
 use api::{NewObjection, NewRaise, NewSettlement, Payment};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -46,7 +47,10 @@ pub(crate) async fn object(
     let known = charges::read(&app, &call, payment).await.value()?;
     let command = objection(known.payment.id, sent.value.clone())?;
     let served = app.router.submit(command, call.idempotency(&sent), call.context()).await;
-    call.respond(StatusCode::OK, explain_objection(served), views::bare_payment)
+    let is_cut = sent.value.reason.as_ref().is_some_and(Note::is_too_long);
+    call.respond(StatusCode::OK, explain_objection(served), |reader, payment| {
+        Ok(Payment { is_cut, ..views::bare_payment(reader, payment)? })
+    })
 }
 
 /// Says why an objection to a payment that exists was refused.

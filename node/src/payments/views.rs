@@ -38,6 +38,7 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
         charge_at_ms: charge_at_ms(state),
         objected: payment.has_open_objection(),
         objection: payment.objection.clone(),
+        is_cut: false,
         total_minor,
         billed_minor: payment.billed_minor,
         refunded_minor: refunds.map_or(0, |refunds| refunds.refunded_minor),

@@ -195,11 +195,11 @@ pub(crate) async fn note(
     request: Request,
 ) -> Reply {
     let NewIncidentNote { text } = json(request).await?;
-    let text = text.normalize();
+    let (is_cut, text) = (text.is_too_long(), text.normalize());
     if text.is_empty() {
         return Err(Problem::bad_request("text", "must not be empty"));
     }
-    let note = app.sos.add_note(incident, &agent.name, &text).await?;
+    let note = IncidentNote { is_cut, ..app.sos.add_note(incident, &agent.name, &text).await? };
     Ok((StatusCode::CREATED, Json(incident_view(agent.reader, note)?)).into_response())
 }
 
