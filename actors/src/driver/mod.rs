@@ -397,6 +397,7 @@ impl DriverActor {
 
     fn is_free(&self) -> bool {
         self.record.as_ref().is_some_and(|driver| driver.status() == DriverStatus::Free)
+            && !self.tracker.presence.has_late_ride(self.id, self.env.clock.mono())
     }
 
     /// Returns the number of unaccepted offers and cancelled trips that count towards a penalty.

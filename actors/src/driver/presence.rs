@@ -55,6 +55,8 @@ struct Entry {
     timer: Option<(OfferId, MonoMs)>,
     /// When the driver was last advised where to wait.
     advised_at: Option<WallMs>,
+    /// The offer whose cancelled trip the driver has driven last, and when that ends at the latest.
+    late_ride: Option<(OfferId, MonoMs)>,
 }
 
 #[derive(Debug, Default)]
@@ -210,6 +212,21 @@ impl DriverPresence {
         if let Some(entry) = self.drivers.lock().get_mut(&driver) {
             entry.jobs.retain(|job| *job != (offer, None));
         }
+    }
+
+    /// Stores when a driver's late ride ends. That time only falls, so a delayed report cannot undo
+    /// the end.
+    pub(super) fn set_late_ride(&self, driver: DriverId, offer: OfferId, until: MonoMs) {
+        let mut drivers = self.drivers.lock();
+        let known = &mut drivers.entry(driver).or_default().late_ride;
+        let earlier = known.filter(|(of, _)| *of == offer).map_or(until, |(_, it)| it.min(until));
+        *known = Some((offer, earlier));
+    }
+
+    /// Returns true if a driver has the rider of a cancelled trip aboard.
+    pub(super) fn has_late_ride(&self, driver: DriverId, now: MonoMs) -> bool {
+        let known = self.drivers.lock().get(&driver).and_then(|entry| entry.late_ride);
+        known.is_some_and(|(_, until)| now < until)
     }
 
     /// Stores when the time to respond to an offer ends.

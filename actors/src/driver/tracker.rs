@@ -22,6 +22,7 @@ use crate::peers::Peers;
 use crate::store::{Store, read_applied};
 use crate::supply::replicas::Topology;
 use domain::rides::itinerary;
+use domain::rides::trip::late_ride;
 use proto::code::{Code, Refusal};
 use proto::record::rides::driver::DriverAvailability;
 use proto::record::{Booking, Driver, Key, Offer, OfferState, Trip};
@@ -36,8 +37,9 @@ use tokio::sync::Semaphore;
 /// their availability again.
 const PROGRESS_QUERIES_MAX: usize = 64;
 
-pub(crate) fn progress_report(trip: &Trip) -> SetProgress {
-    SetProgress { driver: trip.driver, offer: trip.offer, progress: trip.progress() }
+pub(crate) fn progress_report(trip: &Trip, now: WallMs) -> SetProgress {
+    let late_ride_ms = late_ride::busy_for_ms(trip, now);
+    SetProgress { driver: trip.driver, offer: trip.offer, progress: trip.progress(), late_ride_ms }
 }
 
 /// A driver's availability, as this node's replica has it.
@@ -168,6 +170,10 @@ impl DriverTracker {
         else {
             return;
         };
+        if let Some(busy_ms) = request.late_ride_ms {
+            let until = self.env.clock.mono().plus_ms(busy_ms);
+            presence.set_late_ride(driver.id, request.offer, until);
+        }
         let is_job = |offer| driver.job(offer).is_some();
         if presence.set_progress(driver.id, request.offer, request.progress, is_job) {
             self.publish(&driver);
@@ -198,7 +204,7 @@ impl DriverTracker {
             self.env.spawn("fetch trip progress", async move {
                 let read = this.peers.request(GetTrip { trip });
                 if let Ok(trip) = read.await {
-                    this.update_progress(progress_report(&trip));
+                    this.update_progress(progress_report(&trip, this.env.clock.wall()));
                 }
                 this.presence.forget_pending(driver, offer);
                 drop(permit);

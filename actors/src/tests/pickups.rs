@@ -1,8 +1,8 @@
 //! Who keeps a ride on the way to the pickup, and who loses it to a free car 20 s from the rider.
 
 use super::*;
-use proto::record::TripState;
 use proto::record::command::StepReport;
+use proto::record::{Initiator, TripState};
 use proto::rpc::RiderStep;
 
 const FREE_CAR: DriverId = DriverId::from_raw(77);
@@ -256,6 +256,36 @@ async fn a_ride_that_was_driven_offline_while_its_trip_was_cancelled_goes_to_the
     let ended = world.end_trip(&trip).await.unwrap();
     assert_eq!(ended.state, TripState::Cancelled);
     assert!(ended.late_ride.unwrap().bill.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_driver_of_a_late_ride_gets_no_offer_until_it_ends_or_is_long_overdue() {
+    for is_ended in [true, false] {
+        let (world, trip) = World::with_promise(101).await;
+        world.rider_step(&trip, TripStep::Cancel { reason: None }).await.unwrap();
+        advance(60_000).await;
+        world.request(late_start(&trip, 90)).await.unwrap();
+        let is_offered_a_ride = async |name| {
+            let rider = RiderId::of_name(name);
+            world.add_rider(rider).await;
+            world.ping(dee(), point()).await;
+            advance(1_000).await;
+            let booking = world.book_for(rider).await;
+            advance(4_000).await;
+            let is_offered = world.driver(dee()).offered().is_some();
+            world.submit(samples::cancel_booking(booking, Initiator::Rider, "")).await;
+            is_offered
+        };
+        assert!(!is_offered_a_ride("bob").await);
+        if is_ended {
+            world.end_trip(&trip).await.unwrap();
+        }
+        for _ in 0..if is_ended { 1 } else { 120 } {
+            world.ping(dee(), point()).await;
+            advance(20_000).await;
+        }
+        assert!(is_offered_a_ride("eve").await, "{is_ended}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

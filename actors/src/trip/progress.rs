@@ -17,7 +17,7 @@ const SEND_ATTEMPTS_MAX: usize = 30;
 impl Trips {
     /// Sends the progress of a trip to its driver's partition. That has it from the assignment
     /// until the start, and learns of the end by the release, unless the release waits for the
-    /// cash. Each progress is sent once by each leader.
+    /// cash. Each progress is sent once by each leader, and that of a late ride at each wake.
     pub(super) fn report_progress(&self, trip: &Trip) {
         let progress = trip.progress();
         let is_needed = match progress.stage {
@@ -28,9 +28,9 @@ impl Trips {
         let id = trip.id;
         if !is_needed {
             self.reported.lock().remove(&id);
-            return;
         }
-        if self.reported.lock().insert(id, progress) == Some(progress) {
+        let is_new = is_needed && self.reported.lock().insert(id, progress) != Some(progress);
+        if !is_new && trip.late_ride.is_none() {
             return;
         }
         let store = Arc::clone(&self.store);
@@ -38,7 +38,7 @@ impl Trips {
         self.env.spawn("progress report", async move {
             let report = || async {
                 let Some(trip) = store.read_local::<Trip>(Key::Trip(id)) else { return Ok(()) };
-                peers.request(progress_report(&trip)).await
+                peers.request(progress_report(&trip, store.env.clock.wall())).await
             };
             let _lost = retry(repeat_n(RETRY_DELAY, SEND_ATTEMPTS_MAX - 1), report, |_| true).await;
         });

@@ -182,6 +182,9 @@ Actors(ActorRequest) {
         /// The offer that the trip came from.
         offer: OfferId,
         progress: Progress,
+        /// If the trip is cancelled, but driven all the same: for how long at most its driver is
+        /// still busy, in milliseconds. Needs feature level 4.
+        late_ride_ms: Option<u64>,
     } -> (), |request| Route::Slot(request.driver.slot());
     /// Returns the past trips of a driver, newest first.
     DriverTrips {

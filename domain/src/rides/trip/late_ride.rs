@@ -9,11 +9,16 @@
 //! Like a raise, it enters the books only when it is collected, and is no debt while it waits.
 
 use super::{Stamp, StepInitiator, backdating, pickup};
-use crate::pricing::unseen;
-use proto::PaymentId;
+use crate::pricing::{measure, unseen};
 use proto::record::command::{CarLocation, StepReport, TripStep};
 use proto::record::rides::trip::{Ending, LateRide};
 use proto::record::{Initiator, Trip, TripState};
+use proto::{PaymentId, WallMs};
+
+/// What a ride without a destination is taken to last, in milliseconds.
+const UNQUOTED_MS: u64 = 15 * 60_000;
+/// What a jam may add to the shortest ride, in milliseconds.
+const JAM_MS: u64 = 10 * 60_000;
 
 /// Returns a cancelled trip as its driver has driven it. `None` if it has no late ride.
 pub fn as_driven(trip: &Trip) -> Option<Trip> {
@@ -29,6 +34,16 @@ pub fn paid_by(trip: Trip, payment: PaymentId) -> Trip {
 /// Returns true if a trip has a late ride whose End has not arrived.
 pub fn is_under_way(trip: &Trip) -> bool {
     trip.late_ride.as_ref().is_some_and(|ride| !ride.state.is_over())
+}
+
+/// Returns for how long a late ride may still keep its driver from offers, in milliseconds. `None`
+/// if the trip has none. The driver has no job for it, and their app may never send its End, so
+/// that time is bounded by twice the quote.
+pub fn busy_for_ms(trip: &Trip, now: WallMs) -> Option<u64> {
+    let ride = as_driven(trip)?;
+    let quoted_ms = ride.quote.estimate.map_or(UNQUOTED_MS, |it| u64::from(it.duration_s) * 1_000);
+    let started_at = measure::started_at(&ride).filter(|_| !ride.state.is_over());
+    Some(started_at.map_or(0, |at| at.plus_ms(2 * quoted_ms + JAM_MS).since(now)))
 }
 
 /// Returns true if a driver's step shows that they have driven a cancelled trip. A Start without an
