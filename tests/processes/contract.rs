@@ -707,8 +707,8 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
             let own = endpoint.replace("/payment-link", "/payments/{id}");
             own == *endpoint || !contract.reached.contains(&(own, code.clone()))
         })
-        // `web/dev/e2e/paying.mjs` has a link and a provider, and `node/tests/it/cheats.rs` a clock
-        // that ends the free time.
+        // `web/dev/e2e/paying.mjs` has a link and a provider, and
+        // `node/tests/it/bills/late_rides.rs` a clock that ends the free time.
         .filter(|(endpoint, code)| {
             !(endpoint.ends_with("/payment-link/pay") && code == "CARD_NOT_READY"
                 || endpoint.ends_with("/cancel") && code == "PRICE_NOT_ACCEPTED")

@@ -163,15 +163,16 @@ impl Handlers {
             DriverStep(rpc) => {
                 let mut by = initiator(Initiator::Driver, Some(rpc.driver), None);
                 by.car.report = rpc.report;
-                self.trips.step(rpc.trip, rpc.step, by, rpc.staff, rpc.idempotency).await
+                self.trips.step(rpc.trip, rpc.step, by, rpc.staff, None, rpc.idempotency).await
             },
             RiderStep(rpc) => {
                 let by = initiator(Initiator::Rider, None, Some(rpc.rider));
-                self.trips.step(rpc.trip, rpc.step, by, rpc.staff, rpc.idempotency).await
+                let (staff, max_fee_minor) = (rpc.staff, rpc.max_fee_minor);
+                self.trips.step(rpc.trip, rpc.step, by, staff, max_fee_minor, rpc.idempotency).await
             },
             OperatorStep(rpc) => {
                 let by = initiator(Initiator::System, None, None);
-                self.trips.step(rpc.trip, rpc.step, by, rpc.staff, rpc.idempotency).await
+                self.trips.step(rpc.trip, rpc.step, by, rpc.staff, None, rpc.idempotency).await
             },
             AddTrail(rpc) => self.trips.add_trail(rpc).await,
             ReadTrail(rpc) => self.trips.trail(rpc).await,

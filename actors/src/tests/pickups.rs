@@ -64,8 +64,14 @@ impl World {
     }
 
     async fn rider_step(&self, trip: &Trip, step: TripStep) -> Result<Trip, Code> {
-        let request =
-            RiderStep { trip: trip.id, rider: ada(), step, staff: None, idempotency: None };
+        let request = RiderStep {
+            trip: trip.id,
+            rider: ada(),
+            step,
+            staff: None,
+            idempotency: None,
+            max_fee_minor: None,
+        };
         let trip = self.request(request).await;
         advance(1_000).await;
         trip

@@ -134,6 +134,7 @@ impl Trips {
         mut step: TripStep,
         initiator: StepInitiator,
         staff: Option<String>,
+        max_fee_minor: Option<u64>,
         idempotency: Option<Idempotency>,
     ) -> Result<Trip, Refusal> {
         let by = initiator.by;
@@ -144,8 +145,8 @@ impl Trips {
             Box::pin(self.add_bridges(trip, ending, initiator.car.report)).await?;
         }
         let car = Box::pin(self.locate_for_step(trip, &step, initiator.car.report)).await?;
-        let command =
-            step_command(&self.env, trip, step, StepInitiator { car, ..initiator }, staff);
+        let initiator = StepInitiator { car, ..initiator };
+        let command = step_command(&self.env, trip, step, initiator, staff, max_fee_minor);
         let trip =
             self.actors.call(trip, |reply| Message::Step { command, idempotency, reply }).await?;
         if cancels && by == Initiator::Rider || is_no_show(&trip) {
@@ -170,11 +171,23 @@ pub(super) fn step_command(
     step: TripStep,
     initiator: StepInitiator,
     staff: Option<String>,
+    max_fee_minor: Option<u64>,
 ) -> Box<Command> {
     let StepInitiator { by, driver, rider, car } = initiator;
     let driver_cancels = matches!(step, TripStep::Cancel { .. }) && by == Initiator::Driver;
     let replaces = driver_cancels || matches!(step, TripStep::Replace | TripStep::AnotherCar);
     let rebook = replaces.then(|| env.booking_id(trip.slot()));
     let region = env.region;
-    Box::new(Command::StepTrip { trip, step, by, driver, rider, rebook, car, region, staff })
+    Box::new(Command::StepTrip {
+        trip,
+        step,
+        by,
+        driver,
+        rider,
+        rebook,
+        car,
+        region,
+        staff,
+        max_fee_minor,
+    })
 }

@@ -131,7 +131,7 @@ impl TripActor {
                 let car = CarLocation::default();
                 let initiator =
                     StepInitiator { by: Initiator::System, driver: None, rider: None, car };
-                let command = step_command(&env, trip.id, TripStep::Replace, initiator, None);
+                let command = step_command(&env, trip.id, TripStep::Replace, initiator, None, None);
                 let (reply, response) = oneshot::channel();
                 actor.send(Message::Step { command, idempotency: None, reply });
                 if let Ok(Err(refusal)) = response.await {

@@ -159,6 +159,10 @@ pub struct TripCancellation {
     pub cancelled_by: Option<Initiator>,
     /// Where the party is. It is checked, but not stored. 0,0 means unknown.
     pub location: Option<LatLng>,
+    /// The fee that the rider was shown, in minor units. If cancelling costs them more by now, the
+    /// response is `PRICE_NOT_ACCEPTED`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_fee_minor: Option<u64>,
 }
 
 /// One step of a trip.

@@ -106,9 +106,30 @@ impl Machine {
                 let command = Assign { booking, offer, driver, trip, card, after, rules };
                 self.assign(at, command, effects)
             }
-            Command::StepTrip { trip, step, by, driver, rider, rebook, car, region, staff } => {
-                let command =
-                    StepTrip { trip, step, by, driver, rider, rebook, car, region, staff };
+            Command::StepTrip {
+                trip,
+                step,
+                by,
+                driver,
+                rider,
+                rebook,
+                car,
+                region,
+                staff,
+                max_fee_minor,
+            } => {
+                let command = StepTrip {
+                    trip,
+                    step,
+                    by,
+                    driver,
+                    rider,
+                    rebook,
+                    car,
+                    region,
+                    staff,
+                    max_fee_minor,
+                };
                 self.step_trip(at, command, effects)
             }
             Command::Released { trip } => self.released(at, trip, effects),

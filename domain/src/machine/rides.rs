@@ -62,6 +62,7 @@ pub(super) struct StepTrip {
     pub(super) car: CarLocation,
     pub(super) region: RegionId,
     pub(super) staff: Option<String>,
+    pub(super) max_fee_minor: Option<u64>,
 }
 
 impl Machine {
@@ -194,17 +195,12 @@ impl Machine {
                 booking::cancel(booking, by, reason, &attempts, events)
             });
         };
-        if let Some(max_minor) = max_fee_minor.filter(|_| by == Initiator::Rider) {
-            let stamp = Stamp { at, region };
-            if trip::cancellation_fee(self.trips[&trip].clone(), booking, car, stamp)? > max_minor {
-                return Err(Code::PriceNotAccepted);
-            }
-        }
         let rider = (by == Initiator::Rider).then_some(booking.rider);
         let step = TripStep::Cancel { reason };
         let driver = None;
         let rebook = None;
-        let command = StepTrip { trip, step, by, driver, rider, rebook, car, region, staff };
+        let command =
+            StepTrip { trip, step, by, driver, rider, rebook, car, region, staff, max_fee_minor };
         self.step_trip(at, command, effects)?;
         Ok(Entity::Booking(Box::new(self.bookings[&id].clone())))
     }
@@ -377,6 +373,22 @@ impl Machine {
         }
     }
 
+    /// Refuses a rider's cancellation that costs more than they were shown.
+    fn check_fee(
+        &self,
+        id: TripId,
+        rider: RiderId,
+        max_minor: u64,
+        car: CarLocation,
+        stamp: Stamp,
+    ) -> Result<(), Code> {
+        // The step itself refuses a stranger, who must not learn the fee.
+        let Some(trip) = self.trips.get(&id).filter(|it| it.rider == rider) else { return Ok(()) };
+        let booking = self.bookings.get(&trip.booking).ok_or(Code::BookingNotFound)?;
+        let fee_minor = trip::cancellation_fee(trip.clone(), booking, car, stamp)?;
+        if fee_minor > max_minor { Err(Code::PriceNotAccepted) } else { Ok(()) }
+    }
+
     /// Applies a step, such as the start or a cancellation, to a trip, and updates its booking and
     /// rider. If the driver has cancelled, the same log entry also creates a replacement booking.
     pub(super) fn step_trip(
@@ -385,7 +397,21 @@ impl Machine {
         command: StepTrip,
         effects: &mut Effects,
     ) -> Outcome {
-        let StepTrip { trip: id, step, by, driver, rider, rebook, car, region, staff } = command;
+        let StepTrip {
+            trip: id,
+            step,
+            by,
+            driver,
+            rider,
+            rebook,
+            car,
+            region,
+            staff,
+            max_fee_minor,
+        } = command;
+        if let Some((rider, max_minor)) = rider.zip(max_fee_minor) {
+            self.check_fee(id, rider, max_minor, car, Stamp { at, region })?;
+        }
         let trip = self.trips.edit(&id).ok_or(Code::TripNotFound)?;
         let mut events = Vec::new();
         let is_rerouted = matches!(step, TripStep::Reroute(_));

@@ -98,7 +98,7 @@ endpoints! {
     Undeliverable: TripNotFound UnauthorizedDriver WaitLonger NotAtPlace StopsFixed TripNotStarted TripNotPaused TripAlreadyEnded TripCancelled KeyReused;
     Reroute: BadCoordinate NotServed RideTooLong TripNotFound Unauthorized UnauthorizedDriver StopsChanged StopsFixed PriceNotAccepted TripAlreadyEnded TripCancelled KeyReused;
     ReportCash: TripNotFound UnauthorizedDriver CashNotDue AmountNotRound KeyReused;
-    CancelTrip: BadCoordinate TripNotFound UnauthorizedDriver Unauthorized CannotCancelInProgress TripAlreadyCompleted TripCancelled KeyReused;
+    CancelTrip: BadCoordinate TripNotFound UnauthorizedDriver Unauthorized PriceNotAccepted CannotCancelInProgress TripAlreadyCompleted TripCancelled KeyReused;
     AnswerSafetyCheck: TripNotFound Unauthorized;
     RateTrip: TripNotFound Unauthorized UnauthorizedDriver RatingClosed KeyReused;
     AnotherCar: TripNotFound Unauthorized WaitLonger CannotCancelInProgress TripAlreadyCompleted TripCancelled KeyReused;

@@ -395,9 +395,7 @@ pub(crate) async fn cancel(
     let idempotency = call.idempotency(&sent);
     let staff = call.staff();
     let reason = validate::reason(sent.value.reason, rider.is_none() || staff.is_some())?;
-    // Nobody may be kept from cancelling until an upgrade has finished.
-    let can_bound = app.cluster_info.require_level(Level::FOURTH).is_ok();
-    let max_fee_minor = sent.value.max_fee_minor.filter(|_| can_bound);
+    let max_fee_minor = validate::max_fee(&app, sent.value.max_fee_minor);
     let request = CancelBooking { booking, rider, reason, staff, idempotency, max_fee_minor };
     let served = app.router.send(request, call.context().within_ms(CANCEL_TIMEOUT_MS)).await;
     call.respond(StatusCode::OK, served, views::booking)

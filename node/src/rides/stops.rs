@@ -78,7 +78,8 @@ pub(crate) async fn reroute(
     let Some(Party::Rider(rider)) = party else {
         return driver_or_staff_step(&app, &call, trip, step, None, idempotency).await;
     };
-    let request = RiderStep { trip, rider, step, staff: call.staff(), idempotency };
+    let request =
+        RiderStep { trip, rider, step, staff: call.staff(), idempotency, max_fee_minor: None };
     let served = app.router.send(request, call.context()).await;
     respond(&app, &call, trip, served, DriverFields::default()).await
 }

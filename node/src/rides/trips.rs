@@ -318,8 +318,9 @@ access!(cancel: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Trip);
 /// `X-Driver-ID` nor `X-User-ID`.
 ///
 /// A rider who cancels late pays a fee, `cancellation_fee_minor`. To show the fee in advance, read
-/// `GET /v1/policies/cancellation-fee`. There is no fee if the driver is over five minutes late for
-/// the pickup, or if their phone is silent after the trip's `promised_at_ms`.
+/// `GET /v1/policies/cancellation-fee`, and send it back as `max_fee_minor`. There is no fee if the
+/// driver is over five minutes late for the pickup, or if their phone is silent after the trip's
+/// `promised_at_ms`.
 ///
 /// If the driver cancels, another booking replaces this one at once: see `replaced_by`. An operator
 /// can do that for a driver whose phone is dead, with `X-Driver-ID`.
@@ -346,13 +347,14 @@ pub(crate) async fn cancel(
         _ if call.has_role(STAFF) => Initiator::System,
         (Err(missing), _) => return Err(missing),
     };
+    let max_fee_minor = validate::max_fee(&app, sent.value.max_fee_minor);
     let step = TripStep::Cancel { reason: validate::cancel_reason(sent.value, by)? };
     match by {
         Initiator::Driver => driver_step(&app, &call, trip, step, None, idempotency).await,
         Initiator::System => operator_step(&app, &call, trip, step, idempotency).await,
         Initiator::Rider => {
-            let request =
-                RiderStep { trip, rider: call.rider()?, step, staff: call.staff(), idempotency };
+            let (rider, staff) = (call.rider()?, call.staff());
+            let request = RiderStep { trip, rider, step, staff, idempotency, max_fee_minor };
             call.respond(
                 StatusCode::OK,
                 app.router.send(request, call.context()).await,
@@ -387,7 +389,14 @@ pub(crate) async fn another_car(
     if call.has_role(STAFF) {
         return operator_step(&app, &call, trip, step, idempotency).await;
     }
-    let request = RiderStep { trip, rider: call.rider()?, step, staff: call.staff(), idempotency };
+    let request = RiderStep {
+        trip,
+        rider: call.rider()?,
+        step,
+        staff: call.staff(),
+        idempotency,
+        max_fee_minor: None,
+    };
     let mut served = app.router.send(request, call.context()).await;
     if let Err(Refusal { code: Code::WaitLonger, detail, .. }) = &mut served.result {
         "the driver is not overdue; cancel, or call the office".clone_into(detail);

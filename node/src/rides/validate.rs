@@ -1,5 +1,6 @@
 //! Validates requests about bookings and trips, and converts them to records.
 
+use crate::App;
 use crate::input::place::{CheckedPings, RawPosition, place, stops};
 use crate::input::ride::{self, RideOptions};
 use crate::people::views::initiator;
@@ -12,6 +13,7 @@ use http_server::extractors::RequestContext;
 use http_server::problem::Problem;
 use proto::RiderId;
 use proto::code::Refusal;
+use proto::machine::Level;
 use proto::record::Reason;
 use proto::record::command::{BookingChanges, TripStep};
 use proto::record::payments::Method;
@@ -76,6 +78,12 @@ fn odometer_m(km: f64) -> Result<u32, Problem> {
     )]
     let metres = (km * 1_000.0).round() as u32;
     Ok(metres)
+}
+
+/// Returns the highest fee of a cancellation. It is dropped until an upgrade has finished, because
+/// nobody may be kept from cancelling.
+pub(crate) fn max_fee(app: &App, sent_minor: Option<u64>) -> Option<u64> {
+    sent_minor.filter(|_| app.cluster_info.require_level(Level::FOURTH).is_ok())
 }
 
 /// Returns the reason of a cancellation. Fails if the body names a party other than `by`.

@@ -400,6 +400,7 @@ pub fn step_trip_with(
     let driver = Some(driver);
     let by = Initiator::Driver;
     Command::StepTrip {
+        max_fee_minor: None,
         staff: None,
         trip,
         step,

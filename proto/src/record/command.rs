@@ -197,6 +197,8 @@ commands! {
         region: RegionId,
         /// The member of staff who sends the step, if one does.
         staff: Option<String>,
+        /// The highest fee that the rider accepts for a cancellation. Needs feature level 4.
+        max_fee_minor: Option<u64>,
     } => Key::Trip(*trip);
     /// Records that the driver of a finished trip was released.
     Released {

@@ -276,6 +276,8 @@ Actors(ActorRequest) {
         /// The member of staff who sends the request. `None` for other callers.
         staff: Option<String>,
         idempotency: Option<Idempotency>,
+        /// The highest fee that the rider accepts for a cancellation. Needs feature level 4.
+        max_fee_minor: Option<u64>,
     } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Changes the state of a trip at an operator's request. An operator can start a trip without
     /// the rider's PIN.

@@ -300,6 +300,7 @@ fn parse(
         [step, name, who] => {
             let is_driver = who.starts_with('d');
             Command::StepTrip {
+                max_fee_minor: None,
                 staff: None,
                 trip: trip(name),
                 step: match *step {

@@ -11,7 +11,10 @@ async fn a_rider_who_cancels_aboard_pays_the_ride_and_gets_the_fee_back() {
     it.firm.clock.pass(150);
     it.driver.ping(&it.dee, PICKUP).await;
     let cancel = format!("{}/cancel", it.booking);
-    it.rider.post(&cancel, &json!({ "max_fee_minor": 0 })).await.problem(409, "PRICE_NOT_ACCEPTED");
+    for path in [&cancel, &it.path("/cancel")] {
+        let refused = it.rider.post(path, &json!({ "max_fee_minor": 0 })).await;
+        refused.problem(409, "PRICE_NOT_ACCEPTED");
+    }
     it.rider.post(&cancel, &json!({ "max_fee_minor": 400 })).await.ok();
     it.wait_for_earnings(374, 0).await;
 
