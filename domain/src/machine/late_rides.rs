@@ -130,6 +130,7 @@ impl Machine {
         let opened = payment::open(&billed, booking, card, Action::ReferToOffice, at)?;
         let payment = Payment { id, breakdown: Some(ride.bill?.breakdown()), ..opened };
         self.bookings.edit(&ride.booking)?.unbilled_ride = None;
+        self.share_bill(&billed, &payment);
         self.store_payment(&payment, Some(CashReceiver::Office), effects);
         Some(())
     }

@@ -267,14 +267,20 @@ impl Machine {
         receiver: CashReceiver,
         effects: &mut Effects,
     ) -> Outcome {
-        self.check_confirmed(id)?;
+        // A driver reports the cash of a late ride only once, so that is stored, and waits.
+        let may_wait = id.is_late_ride() && receiver == CashReceiver::Driver;
+        let is_confirmed = self.check_confirmed(id).is_ok();
         let payment = self.payments.edit(&id).ok_or(Code::PaymentNotFound)?;
-        if payment.state == PaymentState::AwaitsRegion {
+        let may_wait = may_wait && payment.collection != Collection::Wallet;
+        if payment.state == PaymentState::AwaitsRegion || !is_confirmed && !may_wait {
             return Err(Code::AwaitsRegion);
         }
         payment::record_cash(payment, intent, at)?;
         payment.is_cash_kept = (receiver == CashReceiver::Driver).then_some(true);
-        let payment = payment.clone();
+        let mut payment = payment.clone();
+        if !is_confirmed {
+            self.await_region(&mut payment);
+        }
         self.store_payment(&payment, Some(receiver), effects);
         Ok(Entity::Payment(Box::new(payment)))
     }

@@ -30,7 +30,10 @@ use proto::{Code, PaymentId, RegionId, WallMs};
 
 /// Returns true for a payment that needs no provider once it no longer waits for a region.
 fn is_paid_at_once(payment: &Payment) -> bool {
-    payment.collection == Collection::Wallet || payment.id.is_sponsors()
+    let needs_card = matches!(payment.collection, Collection::Card | Collection::NOT_PAID);
+    payment.collection == Collection::Wallet
+        || payment.id.is_sponsors()
+        || payment.id.is_late_ride() && !needs_card
 }
 
 impl Machine {
@@ -55,8 +58,8 @@ impl Machine {
         }
     }
 
-    /// Keeps a card or a sponsor from paying a bill that may yet be reversed, and the wallet here
-    /// from paying any shared bill.
+    /// Keeps a card, a sponsor or the payer of a late ride from paying a bill that may yet be
+    /// reversed, and the wallet here from paying any shared bill.
     pub(super) fn await_region(&self, payment: &mut Payment) {
         let Some(shared) = self.shared_bills.get(&payment.id) else { return };
         let is_debited = is_paid_at_once(payment) && payment.state == PaymentState::Paid;
@@ -129,7 +132,7 @@ impl Machine {
         billed_in: Option<RegionId>,
         effects: &mut Effects,
     ) {
-        if payment.id.is_sponsors() {
+        if !payment.id.is_bill() {
             // It has waited or was waived, so it is not in the books.
             if !payment.state.is_settled() {
                 let payment = Payment { billed_in, ..payment.clone() };
@@ -213,7 +216,9 @@ impl Machine {
     ) -> Payment {
         (payment.state, payment.settled_at) = (state, state.is_settled().then_some(at));
         payment.tried_at = at;
-        self.store_payment(&payment, Some(CashReceiver::Office), effects);
+        let is_kept = payment.is_cash_kept == Some(true);
+        let receiver = if is_kept { CashReceiver::Driver } else { CashReceiver::Office };
+        self.store_payment(&payment, Some(receiver), effects);
         payment
     }
 }

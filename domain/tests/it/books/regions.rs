@@ -7,15 +7,15 @@ use domain::machine::Machine;
 use domain::phone_backup::{driver_copy, ride_copy};
 use domain::rides::booking::transfer;
 use domain::seeded_bugs::SeededBugs;
-use proto::machine::Level;
+use proto::machine::{Level, StateMachine as _};
 use proto::record::command::{Command, RiderChanges, TripStep};
 use proto::record::logins::Person;
 use proto::record::payments::{Account, Collection, Debit, Method, PaymentState};
 use proto::record::people::party::Party;
 use proto::record::regions::{DormantRides, Stamps};
 use proto::record::rides::booking::{Schedule, Terms};
-use proto::record::{Booking, BookingState, Initiator, Key, Offer, TripState};
-use proto::{Code, DriverId, OfferId, RegionId, RiderId, WallMs};
+use proto::record::{Booking, BookingState, Initiator, Key, Offer, Payment, TripState};
+use proto::{Code, DriverId, OfferId, PaymentId, RegionId, RiderId, WallMs};
 use samples::{booking_id, dee, nth_offer};
 
 /// Returns two regions that both have a ride which has started in the first.
@@ -76,6 +76,41 @@ fn a_ride_that_ends_in_both_regions_is_paid_and_earned_once() {
             use Account::{Corrections, Invoiced, Provider, Receivable, Tax, Transfers};
             let accounts = [Corrections, Invoiced, Provider, Receivable, Tax, Transfers];
             assert_eq!(accounts.map(|it| second.account(it)), [0; 6], "{method:?}");
+            assert_eq!(second.machine.bills_for_other_regions(), []);
+        }
+    }
+}
+
+#[test]
+fn a_late_ride_in_the_second_region_is_paid_only_if_the_first_has_no_bill() {
+    for method in [Method::Wallet, Method::Card, Method::Cash, Method::Account] {
+        for billed_in in [None, Some(RegionId::FIRST)] {
+            let [mut first, second] = [(); 2].map(|()| Firm::at(Level::KNOWN));
+            first.assign(method);
+            let [_, mut second] = restore(first, second);
+            let late = PaymentId::of_late_ride(second.trip_id());
+            second.now = second.now.plus_ms(TOMORROW.0 + 1);
+            second.machine.sweep(second.now.into(), Level::KNOWN, WallMs(0));
+            second.release();
+            if method == Method::Cash {
+                second.step(TripStep::Cash { paid: true });
+            } else {
+                second.settle_payment(late, second.payment(late).total_minor, 0).unwrap();
+            }
+            assert_eq!(second.payment(late).state, PaymentState::AwaitsRegion, "{method:?}");
+            assert_eq!(second.report(), [0; 4], "{method:?}");
+
+            let decision = Command::DecideSharedBill { payment: late, billed_in, fee_intent: None };
+            twice(&mut second, &decision);
+            second.charge(late, true);
+            let Payment { state, total_minor, driver_minor, .. } = second.payment(late);
+            let (total, share) = (total_minor.cast_signed(), driver_minor.cast_signed());
+            let owed = if method == Method::Cash { share - total } else { share };
+            let expected = match billed_in {
+                None => (PaymentState::Paid, total, owed),
+                Some(_) => (PaymentState::WrittenOff, 0, 0),
+            };
+            assert_eq!((state, second.report()[0], second.owed()), expected, "{method:?}");
             assert_eq!(second.machine.bills_for_other_regions(), []);
         }
     }
