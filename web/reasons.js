@@ -73,6 +73,7 @@ const REVIEWS = {
     ALLOWANCE: "The bill does not fit into the payer's daily allowance.",
     LOW_PRICE: 'The price is less than half the measured price.',
     LATE_RIDE: 'The trip was cancelled, but its driver reports that they drove it. Ask the rider.',
+    DOUBTED_END: 'The phone jumped before the end, which is not billed. Raise the bill if the car went on.',
 };
 
 /** Returns an empty text for a ride that is not marked. @param {string | null} [reason] */

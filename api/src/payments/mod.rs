@@ -422,8 +422,8 @@ pub struct PaymentList {
 }
 
 api_enum! {
-    /// Why a ride is marked for the office. With any reason but `LOW_PRICE`, a bill by card or
-    /// wallet waits.
+    /// Why a ride is marked for the office. With any reason but `LOW_PRICE` and `DOUBTED_END`, a
+    /// bill by card or wallet waits.
     #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
     pub enum ReviewReason {
         /// The bill is more than twice the quote.
@@ -437,6 +437,9 @@ api_enum! {
         LowPrice,
         /// The trip was cancelled, and its driver reports that they have driven it all the same.
         LateRide,
+        /// The phone jumped away before the end. That jump was taken for a wrong position, and is
+        /// not billed.
+        DoubtedEnd,
         /// A reason that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,

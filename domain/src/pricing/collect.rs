@@ -18,7 +18,7 @@
 //! tip counts in no rule. For example, a rider books 1 km for 6.42 and rides 15 km for 25.38. That
 //! bill waits, uses 18.96 of the allowance, and is charged when the rider taps or after three days.
 
-use crate::pricing::{fare, sponsor};
+use crate::pricing::{fare, measure, sponsor};
 use proto::WallMs;
 use proto::record::payments::{AllowanceUsed, PaymentState, Wait};
 use proto::record::pricing::fare::{Bill, Currency, ReviewReason, Tariff};
@@ -92,8 +92,9 @@ fn compare_with_quote(trip: &Trip, bill: Bill) -> (Action, Option<ReviewReason>)
     } else if trip.top_speed_kmh > 0 && quote.distance_m.is_some_and(|m| driven_m < m.div_ceil(2)) {
         ReviewReason::Unproven
     } else {
-        let is_low = 2 * fare.price_minor() < measured_minor;
-        return (Action::ChargeNow, is_low.then_some(ReviewReason::LowPrice));
+        let low = (2 * fare.price_minor() < measured_minor).then_some(ReviewReason::LowPrice);
+        let doubted = || measure::has_doubted_end(trip).then_some(ReviewReason::DoubtedEnd);
+        return (Action::ChargeNow, low.or_else(doubted));
     };
     if billed_minor <= 2 * measured_minor {
         (Action::ChargeAfterNotice, Some(reason))

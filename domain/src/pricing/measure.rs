@@ -138,9 +138,14 @@ pub fn measure(trip: &Trip, end: End) -> Measurement {
 /// Returns the gaps of the trail that counts if a ride ends now. A plain ride has none.
 pub fn gaps(trip: &Trip, end: End) -> Vec<Gap> {
     let Some(setup) = meter_setup(trip) else { return Vec::new() };
-    let [upload, live] = [&trip.meter, &trip.live].map(|it| Reading::new(trip, it, setup, end));
-    let trail = min_by_key(upload, live, |it| it.rank(end.at.since(setup.started_at)));
-    unseen::gaps(&trail.meter).to_vec()
+    unseen::gaps(&Reading::best(trip, setup, end).meter).to_vec()
+}
+
+/// Returns true if a ride is billed to another place than that at which its phone has ended it. A
+/// phone that catches up, and a rider who then goes further, look the same as a wrong position.
+pub fn has_doubted_end(trip: &Trip) -> bool {
+    let Some((setup, end)) = meter_setup(trip).zip(End::of(trip)) else { return false };
+    Reading::best(trip, setup, end).end != end.point
 }
 
 /// Returns when the time of a ride stops counting. A driver whose phone has died ends the ride
@@ -190,6 +195,12 @@ impl Reading {
         let max_mm = if has_run_on { quoted_mm_up_to(trip, point) } else { None };
         let distance_mm = meter.settled_mm.min(max_mm.unwrap_or(u64::MAX));
         Self { meter, distance_mm, end: point, heard_at, has_run_on }
+    }
+
+    /// Returns the trail that counts.
+    fn best(trip: &Trip, setup: Setup, end: End) -> Self {
+        let [upload, live] = [&trip.meter, &trip.live].map(|it| Self::new(trip, it, setup, end));
+        min_by_key(upload, live, |it| it.rank(end.at.since(setup.started_at)))
     }
 
     /// Orders trails from the best. Of two with equal gaps, the longer one has cut fewer corners.

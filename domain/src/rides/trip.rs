@@ -372,6 +372,9 @@ fn apply_step(
             return Ok(Some(Reason::Undeliverable));
         }
         TripStep::Replace => return Ok(Some(Reason::DriverDelayed)),
+        TripStep::Arrive if age_ms.is_some() => {
+            backdating::note_unseen_arrival(trip, initiator.car, taken_at);
+        }
         TripStep::Arrive
         | TripStep::Pause
         | TripStep::Resume

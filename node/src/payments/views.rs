@@ -109,6 +109,7 @@ pub(crate) const fn review_reason(reason: ReviewReason) -> api::ReviewReason {
         ReviewReason::Allowance => api::ReviewReason::Allowance,
         ReviewReason::LowPrice => api::ReviewReason::LowPrice,
         ReviewReason::LateRide => api::ReviewReason::LateRide,
+        ReviewReason::DoubtedEnd => api::ReviewReason::DoubtedEnd,
     }
 }
 

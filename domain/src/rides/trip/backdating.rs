@@ -37,6 +37,15 @@ pub(super) struct Departure {
     pressed: TrailPoint,
 }
 
+/// Notes an Arrive that was pressed at the pickup, in a dead zone. The cluster could not see the
+/// car stand there, so the phone's position at the press takes the place of that.
+pub(super) fn note_unseen_arrival(trip: &mut Trip, car: CarLocation, taken_at: WallMs) {
+    let point = car.report.and_then(|report| report.point);
+    if trip.live.unseen.is_some() && point.is_some_and(|point| pickup::is_at(trip, point)) {
+        pickup::edit_notes(trip, |notes| notes.arrived_unseen_at = Some(taken_at));
+    }
+}
+
 /// Returns the departure of a trip whose Start would otherwise count from `taken_at`. `None` for a
 /// punctual Start.
 pub(super) fn departure(
@@ -48,7 +57,8 @@ pub(super) fn departure(
     // The car's position of now says nothing about a step that has waited for the network.
     let point = car.report.and_then(|it| it.point).or(car.at.filter(|_| taken_at == now))?;
     // The leader's memory is more exact, but only the log survives a failover.
-    let stay = car.stay.or(trip.notes().stood_at.map(|at| Stay { since: at, until: at }))?;
+    let stood_at = trip.notes().stood_at.or(trip.notes().arrived_unseen_at);
+    let stay = car.stay.or(stood_at.map(|at| Stay { since: at, until: at }))?;
     if trip.live.unseen.is_none() || !pickup::has_left(trip, point) {
         return None;
     }

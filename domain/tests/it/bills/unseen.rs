@@ -8,7 +8,8 @@ use super::world::{Booked, World, booked, north};
 use proto::Point;
 use proto::machine::Level;
 use proto::record::command::TripStep;
-use proto::record::pricing::fare::Bill;
+use proto::record::pricing::fare::{Bill, ReviewReason};
+use proto::record::rides::trail::TrailPoint;
 
 /// Returns a world whose car has stood at the pickup for a minute.
 fn at_pickup(booking: Booked, level: Option<Level>) -> World {
@@ -97,6 +98,20 @@ fn a_ride_that_ends_elsewhere_after_a_jump_keeps_its_way() {
 }
 
 #[test]
+fn a_jump_that_is_undone_at_the_end_is_marked_for_the_office() {
+    let marks = [0, 600].map(|jump_m| {
+        let mut world = at_pickup(booked(Rider, Metered, 3_000), None);
+        world.start();
+        drive_displaced(&mut world, 2_000, 0.0);
+        world.car_m += jump_m;
+        drive_displaced(&mut world, 3_700, 0.0);
+        assert!(matches!(world.end(), AtOnce(_)));
+        world.trip().review
+    });
+    assert_eq!(marks, [None, Some(ReviewReason::DoubtedEnd)]);
+}
+
+#[test]
 fn a_phone_that_catches_up_at_the_destination_is_believed() {
     for repeats in [1, 15] {
         let billed = billed_m(|world| {
@@ -173,6 +188,27 @@ fn a_late_start_counts_from_the_pickup() {
         world.drive(3_000);
     };
     assert_eq!(billed_m(forgetful), [2_100, 3_297]);
+}
+
+#[test]
+fn a_start_that_is_forgotten_in_a_dead_zone_counts_from_an_arrive_at_the_pickup() {
+    let billed_m = [0, 1_000].map(|arrive_m| {
+        let mut world = World::new(Default::default());
+        world.offer_m = 2_000;
+        world.book(booked(Rider, Metered, 3_000)).unwrap();
+        world.skip(400);
+        world.fix = world.fix.map(|fix| TrailPoint { point: north(arrive_m), ..fix });
+        world.age_s = 300;
+        world.step(Driver, TripStep::Arrive).unwrap();
+        (world.age_s, world.car_m) = (0, 3_000);
+        world.fail_over();
+        world.fix = world.fix.map(|fix| TrailPoint { point: north(3_000), ..fix });
+        world.start();
+        world.end();
+        assert_eq!(world.trip().waited_ms, 0);
+        world.billed_m()
+    });
+    assert_eq!(billed_m, [3_000, 0]);
 }
 
 #[test]

@@ -147,7 +147,7 @@ pub(crate) fn first_payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentI
     let is_cash_fee = trip.collection == Collection::NOT_PAID && trip.state == TripState::Cancelled;
     let waits = is_cash_fee
         || matches!(trip.collection, Collection::Card | Collection::Wallet | Collection::NOT_PAID)
-            && trip.review.is_some_and(|reason| reason != ReviewReason::LowPrice);
+            && trip.review.is_some_and(ReviewReason::holds_bill);
     let status = match (is_charged(trip), is_paid) {
         (false, _) => return (api::PaymentStatus::Pending, None),
         _ if waits => api::PaymentStatus::Waiting,

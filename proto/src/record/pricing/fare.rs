@@ -327,8 +327,7 @@ impl Fare {
     }
 }
 
-/// Why a ride is marked for the office. With any reason but the last, a bill by card or wallet
-/// waits.
+/// Why a ride is marked for the office.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReviewReason {
     /// The bill is more than twice the quote.
@@ -343,6 +342,15 @@ pub enum ReviewReason {
     /// The trip was cancelled, and its driver reports that they have driven it.
     /// Needs feature level 4.
     LateRide,
+    /// The last positions were taken to be wrong, and are not billed. Needs feature level 4.
+    DoubtedEnd,
+}
+
+impl ReviewReason {
+    /// Returns true if a bill by card or wallet waits for this reason.
+    pub const fn holds_bill(self) -> bool {
+        !matches!(self, Self::LowPrice | Self::DoubtedEnd)
+    }
 }
 
 /// The charge for a trip.

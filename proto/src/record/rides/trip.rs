@@ -264,6 +264,9 @@ pub struct PickupNotes {
     /// `Some(true)` if the trip was cancelled, and its rider may be in the car all the same.
     /// Needs feature level 4.
     pub may_be_driven: Option<bool>,
+    /// When the driver pressed Arrive at the pickup, if their phone had no network then.
+    /// Needs feature level 4.
+    pub arrived_unseen_at: Option<WallMs>,
 }
 
 /// What the leader of a trip has observed before the start.
