@@ -335,15 +335,23 @@ pub(crate) async fn rows(
     let requests: Vec<ReadDaybook> = report.slots.iter().map(request).collect();
     let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
     let DaybookRows { lines, next } = merge(read(&app, context, &requests).await?, limit.into());
-    let names = names(&app, context, lines.iter().filter_map(driver).collect()).await?;
     let mut bookings = Vec::new();
     for some in lines.chunks(CONCURRENCY) {
         let found = try_join_all(some.iter().map(|line| booking(&app, context, &line.row)));
         bookings.extend(found.await.map_err(incomplete_report)?);
     }
-    let view = |(line, booking): (Line, _)| {
+    // Other rows come with the name of their rider.
+    let adjusted = lines.iter().zip(&bookings).filter(|(line, _)| line.row.kind.is_adjustment());
+    let riders = adjusted.filter_map(|(_, booking)| booking.map(|(_, rider)| Party::Rider(rider)));
+    let names =
+        names(&app, context, lines.iter().filter_map(driver).chain(riders).collect()).await?;
+    let view = |(line, booking): (Line, Option<(BookingId, RiderId)>)| {
         let name = driver(&line).and_then(|driver| names.get(&driver).cloned());
-        views::row(call.reader(), line, booking, name)
+        let rider = booking.filter(|_| line.row.kind.is_adjustment());
+        let rider =
+            rider.and_then(|(_, rider)| Some(names.get(&Party::Rider(rider))?.name.clone()));
+        let row = views::row(call.reader(), line, booking, name)?;
+        Ok::<_, Refusal>(api::DaybookRow { rider: row.rider.or(rider), ..row })
     };
     let page = DaybookPage {
         time_zone: zone_name(&report.zone),

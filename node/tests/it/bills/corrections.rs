@@ -77,6 +77,10 @@ async fn the_row_of_withheld_earnings_names_its_booking_and_rider() {
     let rows = operator.read(&format!("/v1/daybook?outcome=WITHHOLD&{}", days_around_now())).await;
     let shown = fields(&rows["rows"][0], ["booking_id", "rider_id"]);
     assert_eq!(shown, json!([text(&trip["booking_id"]), it.ada]));
+    assert_eq!(
+        rows["rows"][0]["rider"],
+        it.rider.read(&format!("/v1/riders/{}", it.ada)).await["name"]
+    );
 }
 
 #[tokio::test]
