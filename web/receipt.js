@@ -3,12 +3,6 @@
 /** @import { Child } from './dom.js' */
 /** @import { Receipt, Seller } from './dev/types' */
 /** What has gone back to a payer. @typedef {{ refunded_minor?: number, disputed_minor?: number }} Returns */
-/**
- * A receipt with what only its payments say: disputes, and the refunds of a late tip.
- * @typedef {Omit<Receipt, 'raises' | 'late_tip'> & Returns & {
- *     raises?: (NonNullable<Receipt['raises']>[number] & Returns)[],
- *     late_tip?: (NonNullable<Receipt['late_tip']> & Returns) | null }} FullReceipt
- */
 
 import { h } from './dom.js';
 import { dateAndTime, duration, lengthOfRide, money } from './format.js';
@@ -81,7 +75,7 @@ export function fareRows({ fare, cancellation_fee_minor, tax_bp = 0, currency })
 export const billedMinor = ({ fare, cancellation_fee_minor }) =>
     fare?.total_minor ?? cancellation_fee_minor ?? 0;
 
-/** Returns true if the customer pays less than was billed. @param {FullReceipt} receipt */
+/** Returns true if the customer pays less than was billed. @param {Receipt} receipt */
 const isCorrected = ({ fare, settled_minor, refunded_minor, disputed_minor, payment_status, tax_minor }) =>
     typeof settled_minor === 'number' ||
     !!refunded_minor ||
@@ -124,11 +118,9 @@ function returnRows(minor, returns, currency) {
 
 /**
  * Returns the sum of a closed bill and of what was paid on top; `null` if nothing was.
- * @param {FullReceipt} receipt
+ * @param {Receipt} receipt
  */
 function paidInAllRow(receipt) {
-    // Without what the payments say, the sum could be too high.
-    if (!('disputed_minor' in receipt)) return null;
     const { payment_status, total_minor, raises = [], late_tip, currency } = receipt;
     const added = [...raises, ...(late_tip ? [late_tip] : [])].filter(({ status }) => status === 'PAID');
     if (!added.length || !['PAID', 'WRITTEN_OFF'].includes(payment_status ?? '')) return null;
@@ -140,7 +132,7 @@ function paidInAllRow(receipt) {
 /**
  * Returns the rows for what has changed since the bill: a settlement, a write-off, refunds, disputes, raises
  * and a tip. Each row for tax follows the amount that includes it.
- * @param {FullReceipt} receipt
+ * @param {Receipt} receipt
  */
 export function laterRows(receipt) {
     const { total_minor, settled_minor, tax_minor = 0, tax_bp = 0, late_tip, currency } = receipt;
@@ -177,7 +169,7 @@ const taxName = (bp) => t('Tax {rate} %', { rate: (bp / 100).toLocaleString(loca
 
 /**
  * Returns a receipt as a sheet of paper. `window.print()` prints it without the page around it.
- * @param {FullReceipt} receipt
+ * @param {Receipt} receipt
  */
 export function receiptView(receipt) {
     const { currency, trip_summary: summary, country = null } = receipt;

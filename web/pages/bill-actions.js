@@ -1,7 +1,6 @@
 // What staff can do with the bill of a ride: settle, collect, refund or raise it.
 
 /** @import { Payment, Receipt, Trip } from '../dev/types' */
-/** @import { FullReceipt } from '../receipt.js' */
 /** @import { change } from '../ui.js' */
 /** What {@link change} asks. @typedef {Parameters<typeof change>[0]} Question */
 /**
@@ -26,33 +25,11 @@ export const button = (label, key, question, look = '') => ({ label, key, questi
 const extrasField = (hint) => ({ name: 'extras', label: 'Of that, tolls and extras', optional: true, hint });
 
 /**
- * Adds to a receipt what only its payments say.
- * @param {Receipt} receipt
- * @param {Payment | null} payment of the bill
- * @param {AbortSignal} signal
- * @returns {Promise<FullReceipt>}
- */
-export async function withReturns(receipt, payment, signal) {
-    /** @template {{ payment_id: string, status: string }} T @param {T} added */
-    const complete = async (added) => {
-        if (added.status !== 'PAID') return added;
-        /** @type {Payment} */
-        const paid = await get(url('/v1/payments/{id}', { id: added.payment_id }), { signal });
-        return { ...added, refunded_minor: paid.refunded_minor, disputed_minor: paid.disputed_minor };
-    };
-    const [raises, late_tip] = await Promise.all([
-        Promise.all((receipt.raises ?? []).map(complete)),
-        receipt.late_tip ? complete(receipt.late_tip) : null,
-    ]);
-    return { ...receipt, disputed_minor: payment?.disputed_minor, raises, late_tip };
-}
-
-/**
  * Returns what staff can do with a paid bill, with its raises, and with a tip after the ride.
  * @param {Payment} payment
  * @param {string} name of the rider
  * @param {Trip | null} trip
- * @param {FullReceipt | null} [receipt]
+ * @param {Receipt | null} [receipt]
  * @returns {Change[]}
  */
 export function paidChanges(payment, name, trip, receipt) {

@@ -32,7 +32,7 @@ import { smallMap } from '../small-map.js';
 import { chart, foundAt, rideBars, searchBars } from '../timeline.js';
 import { asCurl, call, card, facts, head, link, nodeLink, outdated, state, table } from '../ui.js';
 import { url } from '../url.js';
-import { measuredText, quotedText, withReturns } from './bill-actions.js';
+import { measuredText, quotedText } from './bill-actions.js';
 import { actions } from './booking-actions.js';
 import { notesCard } from './notes.js';
 
@@ -165,14 +165,13 @@ async function read(id, signal, car) {
         remember(trip.driver_id, trip.driver.name);
     }
     if (rider) remember(booking.rider_id, rider.name);
-    const plain =
+    const receipt =
         trip && over(trip)
             ? await maybe(get(url('/v1/trips/{id}/receipt', { id: trip.trip_id }), { signal }))
             : null;
     // The receipt knows whether a late ride has taken the place of a fee.
-    const paid = (plain ?? trip)?.payment_id;
+    const paid = (receipt ?? trip)?.payment_id;
     const payment = paid ? await maybe(get(url('/v1/payments/{id}', { id: paid }), { signal })) : null;
-    const receipt = plain && ((await maybe(withReturns(plain, payment, signal))) ?? plain);
     const last = trip?.current_location;
     const phone = rider?.phone ?? null;
     return { booking, trip, explanation, receipt, payment, trail, phone, car: last ? pointOf(last) : car };

@@ -18,7 +18,7 @@ import { amountRow, letterhead, receiptView } from '../receipt.js';
 import { readEach } from '../settings/store.js';
 import { empty, failure, head, table } from '../ui.js';
 import { url } from '../url.js';
-import { raiseChanges, withReturns } from './bill-actions.js';
+import { raiseChanges } from './bill-actions.js';
 import { buttonsFor } from './booking-actions.js';
 import * as parts from './report-parts.js';
 
@@ -262,7 +262,7 @@ async function readReceipt(trip, signal) {
     const id = receipt.payment_status === 'PAID' && receipt.payment_id;
     /** @type {Payment | null} */
     const payment = id ? await get(url('/v1/payments/{id}', { id }), { signal }) : null;
-    return { receipt: await withReturns(receipt, payment, signal), payment };
+    return { receipt, payment };
 }
 
 /**

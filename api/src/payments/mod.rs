@@ -181,6 +181,8 @@ pub struct Raise {
     pub amount_minor: u64,
     /// What the rider has got back of it. Drivers get 0.
     pub refunded_minor: u64,
+    /// What their bank has taken back of it. Drivers get 0.
+    pub disputed_minor: u64,
     /// The tax in what is left.
     pub tax_minor: u64,
     /// Why the office has raised the bill. Drivers do not get it.
@@ -228,6 +230,12 @@ pub struct LateTip {
     pub payment_id: PaymentId,
     /// The amount, in minor units.
     pub amount_minor: u64,
+    /// What the rider has got back of it. Drivers get 0.
+    #[serde(default)]
+    pub refunded_minor: u64,
+    /// What their bank has taken back of it. Drivers get 0.
+    #[serde(default)]
+    pub disputed_minor: u64,
     /// The status of that payment.
     pub status: PaymentStatus,
 }

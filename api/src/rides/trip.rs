@@ -632,6 +632,9 @@ pub struct Receipt {
     /// What the rider has got back of `total_minor`, in minor units. Drivers get 0.
     #[serde(default)]
     pub refunded_minor: u64,
+    /// What their bank has taken back of it, in disputes that are open or lost. Drivers get 0.
+    #[serde(default)]
+    pub disputed_minor: u64,
     /// The tax in what the rider pays in the end, in minor units. Refunds, disputes and a write-off
     /// lower it, but not for the driver, who does not learn of them.
     #[serde(default)]

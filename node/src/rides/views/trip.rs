@@ -371,10 +371,13 @@ fn summary(relation: Relation, trip: &Trip) -> Option<api::TripSummary> {
 }
 
 /// Shows a tip after the ride. Its driver does not learn of one that has failed or may still fail.
-fn late_tip(relation: Relation, tip: &Payment) -> Option<api::LateTip> {
+fn late_tip(relation: Relation, reply: &PaymentReply) -> Option<api::LateTip> {
+    let (tip, refunds) = (&reply.payment, reply.refunds.filter(|_| relation != Relation::Driver));
     (relation != Relation::Driver || tip.state == PaymentState::Paid).then(|| api::LateTip {
         payment_id: tip.id,
         amount_minor: tip.total_minor,
+        refunded_minor: refunds.map_or(0, |it| it.refunded_minor),
+        disputed_minor: refunds.map_or(0, |it| it.disputed_minor),
         status: payment_status(tip.state),
     })
 }
@@ -389,6 +392,7 @@ fn raise(relation: Relation, reply: &PaymentReply) -> Option<api::Raise> {
         payment_id: payment.id,
         amount_minor: payment.total_minor,
         refunded_minor: refunds.map_or(0, |it| it.refunded_minor),
+        disputed_minor: refunds.map_or(0, |it| it.disputed_minor),
         tax_minor: bill::tax_minor(payment, refunds.as_ref()).unwrap_or(0),
         reason: payment.raise_reason.clone().filter(|_| !is_driver),
         status: payment_status(payment.state),
@@ -451,8 +455,9 @@ pub(crate) fn receipt(
         cancellation_fee_minor: (trip.state == TripState::Cancelled).then_some(billed_minor),
         total_minor: reduced.map_or(billed_minor, |it| it.total_minor),
         settled_minor: reduced.map(|it| it.total_minor),
-        late_tip: tip.and_then(|it| late_tip(relation, &it.payment)),
+        late_tip: tip.and_then(|it| late_tip(relation, it)),
         refunded_minor: refunds.map_or(0, |it| it.refunded_minor),
+        disputed_minor: refunds.map_or(0, |it| it.disputed_minor),
         raises: payments.iter().filter_map(|it| raise(relation, it)).collect(),
         tax_minor: parts.unwrap_or_default().tax_minor,
         platform_fee_minor: parts
@@ -553,7 +558,8 @@ mod tests {
     #[test]
     fn a_driver_sees_a_late_tip_only_when_it_is_paid() {
         let sees = |relation, state| {
-            late_tip(relation, &Payment { state, ..samples::payment() }).is_some()
+            let payment = Payment { state, ..samples::payment() };
+            late_tip(relation, &PaymentReply { payment, refunds: None, challenge: None }).is_some()
         };
         assert!(sees(Relation::Rider, PaymentState::Processing));
         assert!(!sees(Relation::Driver, PaymentState::Processing));
