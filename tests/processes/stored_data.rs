@@ -29,8 +29,9 @@ mod write;
 
 use crate::support::commands::run;
 use crate::support::files::files;
-use crate::support::nodes::{Cluster, hansom};
+use crate::support::nodes::{Cluster, hansom, set_clock_ahead};
 use crate::support::people::Caller;
+use crate::support::skip;
 use crate::support::test_lock::ClusterPermit;
 use proto::machine::Level;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
@@ -66,18 +67,27 @@ struct Expected {
     responses: BTreeMap<String, Value>,
 }
 
-/// The folder of one release.
-struct Release(PathBuf);
+/// The data of one release.
+struct Release {
+    folder: PathBuf,
+    /// How far the clocks of its nodes and commands are from today.
+    days_ahead: i64,
+}
 
 impl Release {
+    const fn today(folder: PathBuf) -> Self {
+        Self { folder, days_ahead: 0 }
+    }
+
     fn file(&self, name: &str) -> String {
-        self.0.join(name).display().to_string()
+        self.folder.join(name).display().to_string()
     }
 
     /// Runs `hansom` with the storage key. Returns its output.
     async fn hansom(&self, words: &[&str]) -> String {
         let mut command = hansom();
         command.args(words).env("HANSOM_STORAGE_KEYS", self.file(KEYS));
+        set_clock_ahead(&mut command, self.days_ahead);
         let (status, out, stderr) = run(command).await;
         assert_eq!(status, 0, "{words:?}: {out}{stderr}");
         out.trim().to_owned()
@@ -101,6 +111,7 @@ impl Release {
         let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer)]);
         let mut cluster =
             Cluster::prepare(ClusterPermit::shared(), nodes, &flags, headers).without_cluster_key();
+        cluster.days_ahead = self.days_ahead;
         let seeds: Vec<String> = (1..=nodes).map(|node| cluster.peer(node).to_string()).collect();
         cluster.set_own_flags(1, &[&format!("--seeds={}", seeds.join(",")), &flag("storage")]);
         cluster
@@ -141,9 +152,10 @@ impl Release {
         cluster.wait_for_equal_replicas().await;
         drop(cluster);
 
-        if self.0.ends_with("0.3.0") {
+        if self.folder.ends_with("0.3.0") && skip::has("faketime", skip::FAKETIME) {
             let copy = tempfile::tempdir().unwrap();
-            let mut cluster = self.start(copy.path(), &[]).await;
+            let then = Self { folder: self.folder.clone(), days_ahead: corrections::days_ahead() };
+            let mut cluster = then.start(copy.path(), &[]).await;
             // These nodes report that they lack the card provider of the bill that gets settled.
             (1..=3).for_each(|node| cluster.allow_error_logs(node));
             corrections::assert_tax_follows(&cluster).await;
@@ -246,25 +258,28 @@ async fn the_directory_of_a_build_before_the_first_release_is_refused_and_left_u
 async fn the_data_and_the_backup_of_every_release_are_served() {
     // The nodes first call the ports on which they last met, which another test could use now.
     let _permit = ClusterPermit::acquire_exclusive();
-    let current = Release(Path::new(RELEASES).join(VERSION));
+    let current = Release::today(Path::new(RELEASES).join(VERSION));
     if std::env::var_os("HANSOM_WRITE_RELEASE").is_some() {
         Box::pin(write::write(&current)).await;
         fs::write(current.file(replay::REPLAYED), replay::replay(&current)).unwrap();
     }
-    assert!(current.0.exists(), "{VERSION} has no fixtures; HANSOM_WRITE_RELEASE=1 writes them");
+    assert!(
+        current.folder.exists(),
+        "{VERSION} has no fixtures; HANSOM_WRITE_RELEASE=1 writes them"
+    );
     for folder in fs::read_dir(RELEASES).unwrap() {
         let folder = folder.unwrap().path();
         eprintln!("reading {}", folder.display());
         let bytes: u64 = files(&folder).iter().map(|file| file.metadata().unwrap().len()).sum();
         assert!(bytes <= RELEASE_BYTES_MAX, "the fixtures take {bytes} bytes");
-        Box::pin(Release(folder).is_served()).await;
+        Box::pin(Release::today(folder).is_served()).await;
     }
 }
 
 #[tokio::test]
 async fn a_cluster_that_skips_releases_names_its_missing_node_until_that_is_replaced() {
     let _permit = ClusterPermit::acquire_exclusive();
-    let release = Release(Path::new(RELEASES).join("0.1.0"));
+    let release = Release::today(Path::new(RELEASES).join("0.1.0"));
     let (expected, unpacked) = (release.expected(), tempfile::tempdir().unwrap());
     let mut cluster = release.unpack(unpacked.path(), &["--replace-after-ms=3000"]).await;
     (1..=2).for_each(|node| cluster.spawn(node));

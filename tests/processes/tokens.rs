@@ -1,12 +1,13 @@
 //! Clients with tokens. Each can do only what its role allows, at any node.
 
 use crate::support::commands::run;
-use crate::support::nodes::{Cluster, hansom, number};
+use crate::support::nodes::{Cluster, HANSOM, hansom, number, previous_release};
 use crate::support::test_lock::ClusterPermit;
 use crate::support::tokens::{Issuer, authorization, cluster, cluster_with};
 use futures_util::future::join_all;
 use reqwest::header::AUTHORIZATION;
 use serde_json::json;
+use std::path::Path;
 use testkit::{
     Phone, Request, Response, SQUARE, WAIT_TIMEOUT, booking_body, eventually, free_address, now_ms,
 };
@@ -433,7 +434,7 @@ fn a_public_node_without_keys_does_not_start() {
 }
 
 #[tokio::test]
-async fn a_port_without_tls_stops_a_new_cluster_but_not_one_that_exists() {
+async fn a_port_without_tls_stops_a_new_cluster_but_not_one_that_is_upgraded() {
     let issuer = Issuer::new();
     let keys = format!("--auth-keys={}", issuer.keys().display());
     let headers = authorization(&issuer.token("operator", None));
@@ -444,12 +445,22 @@ async fn a_port_without_tls_stops_a_new_cluster_but_not_one_that_exists() {
     let (status, log) = cluster.wait_for_exit(1).await;
     assert!(status == 2 && log.contains("--sos would take tokens"), "{status}: {log}");
 
-    cluster.set_own_flags(1, &["--single", public, "--insecure-no-tls"]);
+    // `tests/upgrade` brings the previous release, which asks for no TLS.
+    let (previous, this) = (previous_release(), Path::new(HANSOM));
+    let consent = (previous == this).then_some("--insecure-no-tls");
+    cluster.set_own_flags(1, &Vec::from_iter(["--single", public].into_iter().chain(consent)));
+    cluster.install(1, &previous);
     cluster.restart(1).await;
     cluster.stop(1).await;
     cluster.set_own_flags(1, &["--single", public]);
+    cluster.install(1, this);
     cluster.restart(1).await;
-    assert!(cluster.read_log(1).contains("--tls-cert, so tokens reach"));
+    let mut ring = hansom();
+    ring.args(["ring", "--node", &format!("http://{}", cluster.http(1))]);
+    ring.env("HANSOM_TOKEN", issuer.token("operator", None));
+    let (_, out, stderr) = run(ring).await;
+    let words = Vec::from_iter(out.split_whitespace().chain(stderr.split_whitespace())).join(" ");
+    assert!(words.contains("--tls-cert, so tokens reach"), "{words}");
 }
 
 async fn leader_of_group_0(cluster: &Cluster, node: u64) -> Option<u64> {

@@ -128,7 +128,8 @@ async fn a_replica_that_gets_heartbeats_but_no_entries_is_out_of_sync() {
             let is_stale =
                 matches!(ledger.check_caught_up(), Err(NotCaughtUp::StaleDocuments { .. }));
             assert_eq!(is_stale, *id == node && bug.is_none(), "{id}");
-            assert_eq!(ledger.documents_state() != DocumentsState::Current, is_stale, "{id}");
+            let state = if is_stale { DocumentsState::Behind } else { DocumentsState::Current };
+            assert_eq!(ledger.documents_state(), state, "{id}");
         }
         sleep(Duration::from_secs(7)).await; // each new leader measures anew
         let leader = &cluster.up[&cluster.leader(CLUSTER_GROUP).unwrap()];

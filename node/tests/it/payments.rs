@@ -364,6 +364,23 @@ async fn a_declined_tip_is_no_debt_and_can_be_tried_again() {
 }
 
 #[tokio::test]
+async fn the_bank_can_ask_the_payer_of_a_tip_at_the_first_attempt() {
+    let city = City::start().await;
+    city.save_card().await;
+    let trip = city.ride_in_cash().await;
+    city.report_cash(&trip, true).await.expect(200);
+    city.bank.0.lock().authenticates = true;
+    let path = format!("/v1/trips/{}/tip", text(&trip["trip_id"]));
+    city.as_ada.post(&path, &json!({ "amount_minor": 200 })).await.expect(201);
+    testkit::until("the bank asks", async || {
+        let bank = city.bank.0.lock();
+        matches!(bank.intents[..], [(200, IntentState::Authenticating(_))])
+    })
+    .await;
+    city.node.stop().await;
+}
+
+#[tokio::test]
 async fn a_ride_is_charged_once_although_the_response_is_lost() {
     let city = City::start().await;
     let City { node, bank, ada, dee, .. } = &city;

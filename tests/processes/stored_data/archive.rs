@@ -11,7 +11,7 @@ async fn the_history_of_0_2_0_is_uploaded_evicted_and_still_served() {
     // The nodes first call the ports on which they last met, which another test could use now.
     let _permit = ClusterPermit::acquire_exclusive();
     let Some(database) = Database::start() else { return };
-    let release = Release(Path::new(RELEASES).join("0.2.0"));
+    let release = Release::today(Path::new(RELEASES).join("0.2.0"));
     let unpacked = tempfile::tempdir().unwrap();
     let mut cluster = release.start(unpacked.path(), &[&database.flag()]).await;
 

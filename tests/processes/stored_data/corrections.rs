@@ -2,7 +2,6 @@
 //! tax and 1.20 of commission.
 
 use crate::support::nodes::{Cluster, DAY_MS};
-use domain::payments::payment::REFUNDABLE_MS;
 use proto::machine::Level;
 use serde_json::json;
 use testkit::now_ms;
@@ -13,6 +12,12 @@ const PAID: &str = "/v1/payments/pay_0G04TJ80D2YR05KWY37VXRRV09";
 const WAITING: &str = "/v1/payments/pay_0G04M8G0D2YR0XZ3P34Q367GP7";
 /// The day of all rides.
 const TOTALS: &str = "/v1/daybook/totals?from=2027-01-08&to=2027-01-08";
+
+/// Returns how far a clock must be moved to show the day after the rides. They can then be refunded.
+pub(super) fn days_ahead() -> i64 {
+    const JANUARY_9_2027: i64 = 20_827;
+    JANUARY_9_2027 - (now_ms() / DAY_MS).cast_signed()
+}
 
 /// Returns the sums of the accounts `tax` and `revenue`.
 async fn owed(cluster: &Cluster) -> [i64; 2] {
@@ -32,12 +37,8 @@ pub(super) async fn assert_tax_follows(cluster: &Cluster) {
     node.with_key("settle").post(&format!("{WAITING}/settlement"), &half).await.ok();
     assert_eq!(owed(cluster).await, [tax - 21, commission - 60]);
 
-    // Nodes run on the real clock, on which the time for a refund ends.
-    let paid_at_ms = node.read(PAID).await["settled_at_ms"].as_u64().unwrap();
-    if now_ms() + DAY_MS < paid_at_ms + REFUNDABLE_MS {
-        node.with_key("refund").post(&format!("{PAID}/refunds"), &half).await.expect(201);
-        assert_eq!(node.read(PAID).await["tax_minor"], 21);
-        assert_eq!(owed(cluster).await, [tax - 42, commission - 120]);
-    }
+    node.with_key("refund").post(&format!("{PAID}/refunds"), &half).await.expect(201);
+    assert_eq!(node.read(PAID).await["tax_minor"], 21);
+    assert_eq!(owed(cluster).await, [tax - 42, commission - 120]);
     assert_eq!(node.read(TOTALS).await, totals, "the sums of a past day never change");
 }

@@ -22,7 +22,7 @@ pub(super) fn replay(release: &Release) -> String {
     release.tar(unpacked.path(), &["-x", "--no-same-owner"]);
     let mut lines = String::new();
     for node in 1..=3 {
-        let file = (node == 1).then(|| release.0.join(KEYS));
+        let file = (node == 1).then(|| release.folder.join(KEYS));
         let keys = services::storage_keys::open(file.as_deref()).unwrap();
         let stopped = StoppedNode::open(&unpacked.path().join(node.to_string()), &keys).unwrap();
         for replica in stopped.inspect(new_machine).unwrap().groups {
@@ -39,8 +39,8 @@ pub(super) fn replay(release: &Release) -> String {
 #[test]
 fn the_logs_of_every_release_give_the_state_and_the_events_that_they_gave_there() {
     for folder in fs::read_dir(Path::new(RELEASES)).unwrap() {
-        let release = Release(folder.unwrap().path());
+        let release = Release::today(folder.unwrap().path());
         let frozen = fs::read_to_string(release.file(REPLAYED)).unwrap_or_default();
-        assert_eq!(replay(&release), frozen, "in {}", release.0.display());
+        assert_eq!(replay(&release), frozen, "in {}", release.folder.display());
     }
 }

@@ -379,10 +379,10 @@ fn the_data_of_a_release_is_protected_without_its_tag() {
 /// Replaces the fixtures of the current version.
 pub(super) async fn write(release: &Release) {
     assert!(!is_released(VERSION), "{VERSION} is released; raise the version in Cargo.toml first");
-    if release.0.exists() {
-        fs::remove_dir_all(&release.0).unwrap();
+    if release.folder.exists() {
+        fs::remove_dir_all(&release.folder).unwrap();
     }
-    fs::create_dir_all(&release.0).unwrap();
+    fs::create_dir_all(&release.folder).unwrap();
     release.hansom(&["token", "new-key", "--kid=fixtures", "--keys", &release.file(KEYS)]).await;
 
     let emulator = Emulator::start(&[]).await;

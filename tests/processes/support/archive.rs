@@ -168,12 +168,12 @@ impl Drop for Database {
 impl Cluster {
     /// Returns the time of the nodes, in milliseconds since 1970.
     pub(crate) fn now_ms(&self) -> u64 {
-        now_ms() + self.days_ahead * DAY_MS
+        now_ms().saturating_add_signed(self.days_ahead * DAY_MS.cast_signed())
     }
 
     /// Restarts all nodes some days later, which may be none. Waits until they trust that time.
     pub(crate) async fn skip_days(&mut self, days: u64) {
-        self.days_ahead += days;
+        self.days_ahead += days.cast_signed();
         self.kill_and_restart_all().await;
         // A replica that still replays its log would report the segments of an earlier day.
         self.wait_for_equal_replicas().await;

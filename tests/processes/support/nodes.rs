@@ -85,12 +85,12 @@ fn new_node(id: u64, directory: &Path) -> Node {
     Node::at(id.try_into().unwrap(), place, directory)
 }
 
-/// Sets the wall clock of a command ahead, with Debian's libfaketime.
-pub(crate) fn set_clock_ahead(command: &mut Command, days: u64) {
-    if days > 0 {
+/// Sets the wall clock of a command ahead, or back, with Debian's libfaketime.
+pub(crate) fn set_clock_ahead(command: &mut Command, days: i64) {
+    if days != 0 {
         command
             .env("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1")
-            .env("FAKETIME", format!("+{days}d"))
+            .env("FAKETIME", format!("{days:+}d"))
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
             .env("FAKETIME_DISABLE_SHM", "1")
             .env("NO_FAKE_STAT", "1");
@@ -126,7 +126,7 @@ pub(crate) struct Cluster {
     /// Whether the nodes keep their default instead of [`ELECTION_TIMEOUT_MS`].
     has_default_timers: bool,
     /// How far the clocks of the nodes are ahead from their next start on, and those of the phones.
-    pub(crate) days_ahead: u64,
+    pub(crate) days_ahead: i64,
     directory: TempDir,
     _permit: ClusterPermit,
 }
@@ -469,8 +469,9 @@ impl Cluster {
 
     /// Returns a client of one node.
     pub(crate) fn at(&self, node: u64) -> Client {
-        let ahead_ms = self.days_ahead * DAY_MS;
-        Client::over(&self.client, self.http(node)).with_clock(move || now_ms() + ahead_ms)
+        let ahead_ms = self.days_ahead * DAY_MS.cast_signed();
+        Client::over(&self.client, self.http(node))
+            .with_clock(move || now_ms().saturating_add_signed(ahead_ms))
     }
 
     /// Creates a request to a node. `what` is method and path, such as `GET /healthz`.
