@@ -88,7 +88,8 @@ pub fn has_trip_before_pickup(observations: &[Observation]) -> bool {
 /// Returns the trips that must go on in the next region if a phone has a copy.
 ///
 /// Others may be over: because their driver had sent a request to end them, or a client one to
-/// cancel them later. Or their rider did not know the booking, and has booked again.
+/// cancel them later. Or their rider did not know the booking, and has booked again. A cancellation
+/// excuses no trip of which a step was confirmed after the move.
 fn must_go_on(observations: &[Observation]) -> BTreeSet<TripId> {
     let mut known: BTreeSet<BookingId> = BTreeSet::new();
     let mut trips: BTreeMap<TripId, BookingId> = BTreeMap::new();
@@ -103,12 +104,20 @@ fn must_go_on(observations: &[Observation]) -> BTreeSet<TripId> {
             trips.remove(trip);
         }
     }
+    let (mut cancelled, mut stepped) = (BTreeSet::new(), BTreeSet::new());
     for Observation { operation, .. } in observations {
         if let Operation::CancelRequested { booking } = operation {
-            known.remove(booking);
+            cancelled.insert(*booking);
         }
     }
-    trips.retain(|_, booking| known.contains(booking));
+    for Observation { operation, .. } in split_at_move(observations).1 {
+        if let Operation::StepAcked { trip, .. } = operation {
+            stepped.insert(*trip);
+        }
+    }
+    trips.retain(|trip, booking| {
+        known.contains(booking) && (!cancelled.contains(booking) || stepped.contains(trip))
+    });
     trips.into_keys().collect()
 }
 

@@ -58,6 +58,9 @@ const RUSH_HEAL: Duration = Duration::from_secs(22);
 /// When the first of two regions is lost, in milliseconds. Then there are trips under way, and the
 /// second region serves for at least 16 s before all faults end.
 const REGION_LOST_MS: Range<u64> = 15_000..25_000;
+/// All faults of a run in two regions come this much later. People ride only once both regions have
+/// them, and early faults would otherwise leave no time for rides.
+const TWO_REGIONS_DELAY: Duration = Duration::from_secs(6);
 
 /// With [`Feature::CalmStretch`], no fault lasts into this period. The cluster gets its first 15 s
 /// to recover, and the bookings of the other 15 s must get timely offers.
@@ -159,6 +162,8 @@ impl Schedule {
             let (fault, lasts) = of_kind(Kind::RegionLoss, &mut rng);
             faults.push(ScheduledFault { at: rng.ms(REGION_LOST_MS), lasts, fault });
             faults.sort_by_key(|due| due.at);
+            faults.iter_mut().for_each(|due| due.at += TWO_REGIONS_DELAY);
+            heal += TWO_REGIONS_DELAY;
         }
         if has(Feature::Unscaled) {
             faults.iter_mut().for_each(|due| due.at = unscaled(due.at));
