@@ -8,15 +8,14 @@ use http_server::endpoint::{Endpoint, Gate, ResponseFuture};
 use http_server::gate;
 use http_server::request_trace::{RequestTrace, tags_in_path};
 use http_server::state::{CompletedRequest, Host, HttpState};
-use ledger::Ledger as _;
 use ledger::spans::SpanSink;
 use proto::code::{Code, Refusal};
-use proto::record::Key;
 use proto::record::admin::health::DocumentsState;
 use proto::record::logins::{Logins, Person};
+use proto::record::{Key, Rider};
 use proto::rpc::BOOKING_TAG;
 use proto::units::Clock;
-use proto::{BookingId, Scope, Slot, codec};
+use proto::{BookingId, RiderId, Scope, Slot};
 use services::documents::Documents;
 use services::regions::RegionService;
 use services::telemetry::metrics::{HttpLabels, Metrics, PathLabels};
@@ -70,10 +69,11 @@ impl Host for NodeHost {
     }
 
     fn local_logins(&self, person: Person) -> Option<Logins> {
-        let ClusterInfo { router, ledger, .. } = &self.cluster_info;
-        let group = router.partitions()?.group(person.slot());
-        let bytes = ledger.read_stale(group, &Key::Logins(person).to_bytes()).ok()??;
-        codec::decode(&bytes).ok()
+        self.cluster_info.read_local(Key::Logins(person))
+    }
+
+    fn local_rider(&self, rider: RiderId) -> Option<Rider> {
+        self.cluster_info.read_local(Key::Rider(rider))
     }
 
     fn is_in_sync(&self, slot: Slot) -> bool {

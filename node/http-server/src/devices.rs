@@ -107,10 +107,16 @@ pub async fn check_read_at_work(
     if local == Some(DeviceStatus::SignedIn) && http.host.is_in_sync(device.person.slot()) {
         return Ok(());
     }
-    let local = local.or((in_doubt == InDoubt::Admit).then_some(DeviceStatus::Unknown));
-    let timeout_ms = if local.is_some() { AT_WORK_TIMEOUT_MS } else { REQUEST_TIMEOUT_MS };
+    let needs_leader = local.is_none() && in_doubt == InDoubt::Refuse;
+    let timeout_ms = if needs_leader { REQUEST_TIMEOUT_MS } else { AT_WORK_TIMEOUT_MS };
     let ask_leader = device.ask_leader(http, timeout_ms);
-    Box::pin(http.devices.check(device, local, http.clock.mono(), ask_leader)).await
+    match Box::pin(http.devices.check(device, local, http.clock.mono(), ask_leader)).await {
+        // The cache must not have this admission, or it would let other reads pass too.
+        Err(refusal) if local.is_none() && !needs_leader => {
+            if refusal.code == Code::Unauthenticated { Err(refusal) } else { Ok(()) }
+        }
+        checked => checked,
+    }
 }
 
 /// Returns true if an open stream or socket must end. It sends no message unless this node's

@@ -2,7 +2,7 @@
 //! the endpoint's [`Access`](crate::access::Access). The limits that callers share are checked
 //! last, so that a forbidden request does not count against them.
 
-use super::access::{Access, Authentication, DRIVER, GATEWAY, RIDER, Roles, Tenancy};
+use super::access::{Access, Authentication, DRIVER, GATEWAY, OPERATOR, RIDER, Roles, Tenancy};
 use super::audit::AuditTrail;
 use super::devices::{self, InDoubt};
 use super::endpoint::{Endpoint, Gate, ResponseFuture};
@@ -137,10 +137,14 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
 }
 
 /// Says whether a request goes on while nobody knows if its device has signed out. A driver's trip
-/// and an operator's repair do not need the partition with the logins, and must not wait for it.
+/// and socket, and an operator's repair, must not wait for the partition with the logins.
 fn in_doubt(access: Access, tenancy: Tenancy, caller: &Principal) -> InDoubt {
-    let is_driving = matches!(tenancy, Tenancy::Trip) && !caller.is_staff();
-    if is_driving || access.before_ready { InDoubt::Admit } else { InDoubt::Refuse }
+    let must_go_on = if caller.is_staff() {
+        access.before_ready && caller.has_role(OPERATOR)
+    } else {
+        access.essential || matches!(tenancy, Tenancy::Trip)
+    };
+    if must_go_on { InDoubt::Admit } else { InDoubt::Refuse }
 }
 
 /// Refuses a device that has signed out.

@@ -61,7 +61,18 @@ impl EarlierRide {
     /// Refuses the ride as if it did not exist, if the rider's history begins after it.
     pub(crate) async fn check(self, http: &HttpState) -> Result<(), Refusal> {
         let context = http.router.internal_context(REQUEST_TIMEOUT_MS);
-        let rider = http.router.send(GetRider { rider: self.rider }, context).await.result?;
+        let rider = match http.router.send(GetRider { rider: self.rider }, context).await.result {
+            Ok(rider) => rider,
+            Err(refusal) if refusal.code == Code::RiderNotFound => return Ok(()),
+            // Reads with `stale_ok` must go on without a majority.
+            Err(refusal) => http.host.local_rider(self.rider).ok_or(refusal)?,
+        };
+        // A bill for an earlier ride can come later. It names no place, and must be paid.
+        if let RideId::Payment(id) = self.id
+            && (!id.is_bill() || rider.unpaid.iter().any(|it| it.payment == id))
+        {
+            return Ok(());
+        }
         let Some(start) = rider.history_start.filter(|it| self.id.created_at() < it.at) else {
             return Ok(());
         };

@@ -14,10 +14,11 @@ use forwarding::spans::{SpanSink, Tags};
 use proto::code::{Code, Refusal};
 use proto::quota::FairPool;
 use proto::random::RandomSource;
+use proto::record::Rider;
 use proto::record::admin::health::DocumentsState;
 use proto::record::logins::{Logins, Person};
 use proto::units::Clock;
-use proto::{NodeId, Scope, Slot, Tenancy};
+use proto::{NodeId, RiderId, Scope, Slot, Tenancy};
 use std::sync::{Arc, OnceLock};
 
 /// All that the middleware and the extractors use. The state of a router provides it through
@@ -64,6 +65,8 @@ pub trait Host: Send + Sync {
     fn check_tenants_known(&self) -> Result<(), Refusal>;
     /// Reads a person's logins from this node's replica. `None` without a replica or a record.
     fn local_logins(&self, person: Person) -> Option<Logins>;
+    /// The same for a rider's record.
+    fn local_rider(&self, rider: RiderId) -> Option<Rider>;
     /// Returns true if this node has a replica of the slot that is at most a few seconds behind.
     fn is_in_sync(&self, slot: Slot) -> bool;
     fn tenant_name(&self, tenant: Scope) -> Option<String>;

@@ -19,8 +19,10 @@ use proto::code::Refusal;
 use proto::envelope::Route;
 use proto::ids::IdError;
 use proto::machine::Level;
+use proto::record::Key;
 use proto::record::admin::map::DiskFault;
 use proto::{BookingId, DriverId, NodeId, OfferId, Point, RiderId, Slot, TripId, ZoneId};
+use serde::de::DeserializeOwned;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -41,6 +43,14 @@ pub struct ClusterInfo {
 }
 
 impl ClusterInfo {
+    /// Reads a record from the local replica. `None` if there is no replica, or if it lacks the
+    /// record. The owner may still have it, or find it in the archive database.
+    pub(crate) fn read_local<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+        let group = self.router.partitions()?.group(key.slot());
+        let bytes = self.ledger.read_stale(group, &key.to_bytes()).ok()??;
+        proto::codec::decode(&bytes).ok()
+    }
+
     /// Returns `Ok` if new clients should use this node, or else the reason.
     pub fn ready(&self) -> Result<(), String> {
         self.check_connected()?;

@@ -10,12 +10,10 @@ use http_server::extractors::RequestContext;
 use http_server::guard::check_local_read;
 use http_server::reader::Reader;
 use http_server::response::Reply;
-use ledger::{Ledger as _, Refused};
+use ledger::Refused;
 use proto::code::Refusal;
-use proto::codec;
 use proto::record::Key;
 use proto::rpc::Rpc;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 use utoipa::PartialSchema;
@@ -64,7 +62,7 @@ pub(crate) async fn find<A: Rpc>(
     may: impl FnOnce(&A::Response) -> Result<(), Refusal>,
 ) -> (Served<A::Response>, bool) {
     let is_local = freshness.stale_ok && check_local_read(&app.http, call).is_ok();
-    let at_hand = if is_local { read_local(app, key) } else { None };
+    let at_hand = if is_local { app.cluster_info.read_local(key) } else { None };
     let old = at_hand.is_some();
     let served = match at_hand {
         Some(record) => Served { result: Ok(record), by: app.node, hops: 0 },
@@ -92,12 +90,4 @@ pub(crate) fn is_offloaded(app: &App, key: Key) -> bool {
     let Some(partitions) = app.router.partitions() else { return false };
     let read = partitions.ledger().read_stale(partitions.group(key.slot()), &key.to_bytes());
     read == Err(Refused::Offloaded)
-}
-
-/// Reads a record from the local replica. `None` if there is no replica, or if it lacks the record.
-/// The owner may still have it, or find it in the archive database.
-pub(crate) fn read_local<T: DeserializeOwned>(app: &App, key: Key) -> Option<T> {
-    let group = app.router.partitions()?.group(key.slot());
-    let bytes = app.cluster_info.ledger.read_stale(group, &key.to_bytes()).ok()??;
-    codec::decode(&bytes).ok()
 }

@@ -1,7 +1,6 @@
 //! Adds details from other records: the ride of an offer, and the costs of past rides.
 
 use crate::App;
-use crate::http::stale;
 use api::Offer;
 use proto::TripId;
 use proto::code::Refusal;
@@ -43,7 +42,7 @@ fn address(place: &Place) -> Option<String> {
 pub(crate) async fn fetch_ride_details(app: &App, context: Context, offer: &mut Offer) {
     let id = offer.booking_id;
     // These fields change only during a trip, so an old copy of the booking has the right ones.
-    let mut booking = stale::read_local::<Booking>(app, Key::Booking(id));
+    let mut booking = app.cluster_info.read_local::<Booking>(Key::Booking(id));
     if booking.is_none() {
         let context = context.within_ms(OFFER_DETAILS_TIMEOUT_MS);
         booking = app.router.send(GetBooking { booking: id }, context).await.result.ok();

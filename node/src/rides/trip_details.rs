@@ -192,7 +192,7 @@ pub(crate) async fn trip(
     };
     // Only its owner adds the driver to an archived trip.
     let freshness = freshness.require_fresh_if(|| {
-        stale::read_local(&app, key).is_some_and(|trip| history::lacks_driver(&trip))
+        app.cluster_info.read_local(key).is_some_and(|trip| history::lacks_driver(&trip))
     });
     let (served, old) = stale::find(&app, &call, freshness, key, request, may).await;
     if served.result.as_ref().is_ok_and(|trip| trip.state.is_over()) {
