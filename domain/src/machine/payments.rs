@@ -267,12 +267,10 @@ impl Machine {
         receiver: CashReceiver,
         effects: &mut Effects,
     ) -> Outcome {
-        // A driver reports the cash of a late ride only once, so that is stored, and waits.
-        let may_wait = id.is_late_ride() && receiver == CashReceiver::Driver;
         let is_confirmed = self.check_confirmed(id).is_ok();
         let payment = self.payments.edit(&id).ok_or(Code::PaymentNotFound)?;
-        let may_wait = may_wait && payment.collection != Collection::Wallet;
-        if payment.state == PaymentState::AwaitsRegion || !is_confirmed && !may_wait {
+        // The cash of a late ride is stored, and then waits for the first region.
+        if payment.state == PaymentState::AwaitsRegion || !is_confirmed && !id.is_late_ride() {
             return Err(Code::AwaitsRegion);
         }
         payment::record_cash(payment, intent, at)?;

@@ -39,8 +39,12 @@ fn is_paid_at_once(payment: &Payment) -> bool {
 impl Machine {
     /// Returns the bills for which the leader must call another region.
     pub fn bills_for_other_regions(&self) -> Vec<SharedBill> {
-        let is_due =
-            |it: &&SharedBill| !it.is_confirmed || it.payment.state == PaymentState::AwaitsRegion;
+        // A late ride may be invented, and its claim would take back the other region's fee. So it
+        // is claimed only once somebody pays it.
+        let is_due = |it: &&SharedBill| {
+            it.payment.state == PaymentState::AwaitsRegion
+                || !it.is_confirmed && !it.payment.id.is_late_ride()
+        };
         self.shared_bills.values().filter(is_due).cloned().collect()
     }
 
@@ -72,7 +76,10 @@ impl Machine {
     pub(super) fn update_shared_bill(&mut self, payment: &Payment) {
         let Some(shared) = self.shared_bills.edit(&payment.id) else { return };
         shared.payment = anonymous_payment(payment.clone());
-        if shared.is_confirmed && (shared.wallet_in.is_none() || payment.state.is_settled()) {
+        let is_rejected = payment.id.is_late_ride() && payment.state == PaymentState::WrittenOff;
+        if is_rejected
+            || shared.is_confirmed && (shared.wallet_in.is_none() || payment.state.is_settled())
+        {
             self.shared_bills.remove(&payment.id);
         }
     }

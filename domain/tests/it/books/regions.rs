@@ -92,6 +92,7 @@ fn a_late_ride_in_the_second_region_is_paid_only_if_the_first_has_no_bill() {
             second.now = second.now.plus_ms(TOMORROW.0 + 1);
             second.machine.sweep(second.now.into(), Level::KNOWN, WallMs(0));
             second.release();
+            assert_eq!(second.machine.bills_for_other_regions(), [], "nobody has confirmed it");
             if method == Method::Cash {
                 second.step(TripStep::Cash { paid: true });
             } else {

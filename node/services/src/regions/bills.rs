@@ -148,14 +148,16 @@ impl RegionService {
         claimed: Ended,
         from: RegionId,
     ) -> Result<BillAnswer, Refusal> {
-        if trip.late_ride.is_some() && claimed.state == TripState::Completed {
+        if trip.late_ride.is_some() {
             let payments = vec![PaymentId::of_late_ride(trip.id), PaymentId::of_sponsor(trip.id)];
             let read = GetPayments { slot: trip.id.slot(), payments };
             let found = self.router.send(read, self.context()).await.result?;
             if found.iter().any(|it| it.payment.state == PaymentState::Paid) {
                 return Ok(BillAnswer::BilledIn(Some(trip.region)));
             }
-            for open in found.iter().filter(|it| !it.payment.state.is_settled()) {
+            let is_driven_there = claimed.state == TripState::Completed;
+            for open in found.iter().filter(|it| is_driven_there && !it.payment.state.is_settled())
+            {
                 let payment = open.payment.id;
                 let waive = SettleBill { payment, minor: 0, idempotency: None, extras_minor: None };
                 self.router.send(waive, self.context()).await.result?;
