@@ -254,7 +254,7 @@ function changes({ taps, link: address }, path, again) {
         title: 'Add a note',
         text: 'All who handle the emergency see it.',
         button: 'Add',
-        // The node cuts a longer note without a word.
+        // The node cuts a longer note.
         fields: [{ name: 'text', label: 'Note', rows: 5, max_bytes: 1_024, hint: 'Ctrl+Enter adds it.' }],
         run: ({ text }) => request('POST', path.join('/notes'), { body: { text } }),
     });

@@ -172,7 +172,10 @@ async fn write(
             let later = later.read_image(group).await.map_err(newest_backup_error)?.live();
             erasures = people_erased(&image.live(), &later);
             erased += erasures.len();
-            erasures.extend(passengers_erased(&image.live(), &later, &rng));
+            // A cluster that was itself restored lacks all secrets since its own backup.
+            if newest.cluster_id == backup.manifest.cluster_id {
+                erasures.extend(passengers_erased(&image.live(), &later, &rng));
+            }
         }
         trips.extend(under_way(&image.live()));
         restore.add_image(&image, erasures)?;
