@@ -89,7 +89,7 @@ pub fn has_trip_before_pickup(observations: &[Observation]) -> bool {
 ///
 /// Others may be over: because their driver had sent a request to end them, or a client one to
 /// cancel them later. Or their rider did not know the booking, and has booked again. A cancellation
-/// excuses no trip of which a step was confirmed after the move.
+/// excuses no trip whose Start or End was confirmed after the move.
 fn must_go_on(observations: &[Observation]) -> BTreeSet<TripId> {
     let mut known: BTreeSet<BookingId> = BTreeSet::new();
     let mut trips: BTreeMap<TripId, BookingId> = BTreeMap::new();
@@ -104,19 +104,19 @@ fn must_go_on(observations: &[Observation]) -> BTreeSet<TripId> {
             trips.remove(trip);
         }
     }
-    let (mut cancelled, mut stepped) = (BTreeSet::new(), BTreeSet::new());
+    let (mut cancelled, mut driven) = (BTreeSet::new(), BTreeSet::new());
     for Observation { operation, .. } in observations {
         if let Operation::CancelRequested { booking } = operation {
             cancelled.insert(*booking);
         }
     }
     for Observation { operation, .. } in split_at_move(observations).1 {
-        if let Operation::StepAcked { trip, .. } = operation {
-            stepped.insert(*trip);
+        if let Operation::StepAcked { trip, step: Step::Start | Step::End, .. } = operation {
+            driven.insert(*trip);
         }
     }
     trips.retain(|trip, booking| {
-        known.contains(booking) && (!cancelled.contains(booking) || stepped.contains(trip))
+        known.contains(booking) && (!cancelled.contains(booking) || driven.contains(trip))
     });
     trips.into_keys().collect()
 }

@@ -60,7 +60,7 @@ const RUSH_HEAL: Duration = Duration::from_secs(22);
 const REGION_LOST_MS: Range<u64> = 15_000..25_000;
 /// All faults of a run in two regions come this much later. People ride only once both regions have
 /// them, and early faults would otherwise leave no time for rides.
-const TWO_REGIONS_DELAY: Duration = Duration::from_secs(6);
+const TWO_REGIONS_DELAY: Duration = Duration::from_secs(10);
 
 /// With [`Feature::CalmStretch`], no fault lasts into this period. The cluster gets its first 15 s
 /// to recover, and the bookings of the other 15 s must get timely offers.

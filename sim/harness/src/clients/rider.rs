@@ -192,7 +192,9 @@ async fn ride_once(
             pause = poll_interval.served(pause, habits.riding_poll).max(region.poll_pause());
         }
         let waited = Duration::from_millis(client.mono().since(booked_at));
-        let cancels = cancels_after.take_if(|after| *after <= waited && context.may_cancel());
+        // A rider who may not cancel yet stays. Otherwise all of them would cancel at the move.
+        let cancels =
+            cancels_after.take_if(|after| *after <= waited).filter(|_| context.may_cancel());
         if cancels.is_some() || !assigned && client.mono().since(began) >= gives_up_ms {
             // The booking is cancelled, has ended before, or gets a driver at this moment. The next
             // poll shows which.
