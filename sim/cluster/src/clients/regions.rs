@@ -90,8 +90,13 @@ pub async fn take_over(city: Rc<City>) {
     }
     let mut operator = operator(city.cluster.first_of(1));
     let fence = city.regions.outage.get() == Some(Outage::Unreachable);
-    let path = format!("/v1/regions/cities/1/take?fence={fence}");
-    expect_success("taking the city", operator.post(&path, json!({})).await);
+    let path = |fence: bool| format!("/v1/regions/cities/1/take?fence={fence}");
+    expect_success("taking the city", operator.post(&path(fence), json!({})).await);
+    // If the region was back first, that was a planned move, which leaves it its trips. But these
+    // phones never go back.
+    if !fence && !city.regions.returned.borrow().is_empty() {
+        expect_success("fencing the region", operator.post(&path(true), json!({})).await);
+    }
 }
 
 /// Takes a lost region that has not returned out of the file, so that no bill waits for it.

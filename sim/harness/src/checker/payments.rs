@@ -261,7 +261,7 @@ fn cluster_and_provider_agree(
             if !(paid || is_waived) || charged.contains(id) {
                 found.add(
                     PaymentInvariant::Agreed,
-                    format!("{id} is on account or prepaid, but unpaid or charged"),
+                    format!("{id} is on account or prepaid, but {:?} or charged", payment.status),
                 );
             }
         } else if payment.status == PaymentStatus::Processing {

@@ -21,7 +21,7 @@ use proto::code::Code;
 use proto::record::people::party::Party;
 use proto::units::Clock;
 use proto::{DriverId, PaymentId, RiderId, TripId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -92,6 +92,7 @@ pub struct Payments {
     one_in: usize,
     /// Payments that were not final when their rider last looked.
     open: Mutex<BTreeMap<PaymentId, RiderId>>,
+    with_lost_rides: Mutex<BTreeSet<RiderId>>,
     /// The riders who pay all rides in one way: by invoice, or from their wallet.
     pub(crate) methods: Mutex<BTreeMap<RiderId, &'static str>>,
 }
@@ -117,6 +118,7 @@ impl Payments {
             provider,
             one_in,
             open: Mutex::default(),
+            with_lost_rides: Mutex::default(),
             methods: Mutex::default(),
         })
     }
@@ -193,8 +195,18 @@ impl Payments {
         }
     }
 
+    /// Notes a rider who has given up on a ride. It may come back, with a bill that waits for them.
+    pub(crate) fn note_lost_ride(&self, rider: RiderId) {
+        self.with_lost_rides.lock().insert(rider);
+    }
+
     /// Pays everything that all riders still owe, for half a minute at most.
     pub async fn finish(&self, seed: u64) {
+        let riders = self.with_lost_rides.lock().clone();
+        let look = |rider: RiderId| async move {
+            self.pay_debts(rider, &mut SeededRng::of(seed, &format!("bills of {rider}"))).await;
+        };
+        stream::iter(riders).for_each_concurrent(PAYMENT_CONCURRENCY, look).await;
         let open = self.open.lock().clone();
         let pay = |(payment, rider): (PaymentId, RiderId)| async move {
             let mut rng = SeededRng::of(seed, &format!("last look at {payment}"));

@@ -68,7 +68,10 @@ pub(crate) async fn ride(
     for _ in 0..BOOKINGS_MAX {
         match Box::pin(ride_once(&context, rider, request, &mut rng)).await {
             RideOutcome::Ended => return,
-            RideOutcome::Lost => tokio::time::sleep(REBOOK_DELAY).await,
+            RideOutcome::Lost => {
+                context.payments.iter().for_each(|payments| payments.note_lost_ride(rider));
+                tokio::time::sleep(REBOOK_DELAY).await;
+            }
         }
     }
     context.history.note(Operation::BookingUnsettled { rider });
