@@ -5,13 +5,15 @@
 //! new region says about a trip counts, and the car repeats the steps that are missing there.
 
 use super::DriverState;
-use super::copies::pause;
+use super::copies::{pause, requested};
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
 use crate::history::{ObservedState, Operation};
 use crate::random::SeededRng;
 use api::Trip;
+use api::client::BackupError;
 use proto::{Code, TripId};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -31,29 +33,50 @@ pub(super) async fn arrive(
     context.region.silent_phones.lock().insert(me.id);
     me.wait_for_signal().await;
     context.region.silent_phones.lock().remove(&me.id);
+    let mut taken = BTreeSet::new();
     for _ in 0..TRIES_MAX {
-        let Err(requested) = me.copies.sync_trips(context, me.id).await else { break };
-        pause(requested, rng).await;
+        let Err(error) = me.copies.sync_trips(context, me.id).await else { break };
+        // The phone has two trips, because it has missed the end of the first. The region takes the
+        // second only once the car has ended the other one again.
+        if matches!(&error, BackupError::Call(failure) if failure.is(Code::DriverBusy)) {
+            take_trips(context, me, rng, jobs, &mut taken).await;
+            me.region.send_replace(region);
+        }
+        pause(requested(&error), rng).await;
     }
+    take_trips(context, me, rng, jobs, &mut taken).await;
+    me.region.send_replace(region);
+    if taken.is_empty() {
+        go_on_duty(context, me, rng).await;
+    }
+}
+
+/// Gives the car those of the phone's trips that the region has, unless they were `taken` before.
+async fn take_trips(
+    context: &ClientContext,
+    me: &DriverState,
+    rng: &mut SeededRng,
+    jobs: &mpsc::Sender<Trip>,
+    taken: &mut BTreeSet<TripId>,
+) {
     // A trip that the lost region reported as over may be under way here.
-    me.cancelled_trip.send_replace(None);
+    if taken.is_empty() {
+        me.cancelled_trip.send_replace(None);
+    }
     let mut trips = me.copies.open_trips();
     trips.extend(me.current_trip());
-    let mut has_trip = false;
+    trips.retain(|id| !taken.contains(id));
     for id in trips {
         if let Some(trip) = open_trip(context, id, rng).await {
-            has_trip = true;
+            taken.insert(id);
             let _known = me.is_new_trip(id);
+            me.cancelled_trip.send_if_modified(|it| it.take_if(|lost| *lost == id).is_some());
             // Also the current trip, which the car may have ended already.
             let _full = jobs.try_send(trip);
         } else if me.current_trip() == Some(id) {
             // The trip is lost, so the car stops.
             me.cancelled_trip.send_replace(Some(id));
         }
-    }
-    me.region.send_replace(region);
-    if !has_trip {
-        go_on_duty(context, me, rng).await;
     }
 }
 

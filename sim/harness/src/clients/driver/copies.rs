@@ -6,7 +6,7 @@ use crate::clients::context::ClientContext;
 use crate::history::{Operation, PhoneObservation};
 use crate::random::SeededRng;
 use api::Trip;
-use api::client::{InMemory, Store, StoreError, store_copy};
+use api::client::{BackupError, InMemory, Store, StoreError, store_copy};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use proto::record::phone_backup::BackupKey;
@@ -66,23 +66,25 @@ impl TripBackups {
         keys.into_iter().filter(|key| !key.over).map(|key| key.trip).collect()
     }
 
-    /// Makes the phone and the cluster agree about the driver's trips. If that failed, the error is
-    /// the pause that the cluster asks for. Does nothing if the cluster makes no copies.
+    /// Makes the phone and the cluster agree about the driver's trips. Does nothing if the cluster
+    /// makes no copies.
     pub(super) async fn sync_trips(
         &self,
         context: &ClientContext,
         driver: DriverId,
-    ) -> Result<(), Duration> {
+    ) -> Result<(), BackupError> {
         let Some(exchanges) = &context.exchanges else { return Ok(()) };
         let _alone = self.exchange.lock().await;
         // The semaphore is never closed.
         let _place = exchanges.acquire().await;
         let phone = PhoneCopyStore { context, driver, store: &self.store };
-        match Box::pin(context.client.api.back_up(driver, APP, &phone)).await {
-            Ok(_) => Ok(()),
-            Err(error) => Err(Duration::from_millis(error.retry_after_ms().unwrap_or(0))),
-        }
+        Box::pin(context.client.api.back_up(driver, APP, &phone)).await.map(drop)
     }
+}
+
+/// Returns the pause that the cluster has asked for.
+pub(super) fn requested(error: &BackupError) -> Duration {
+    Duration::from_millis(error.retry_after_ms().unwrap_or(0))
 }
 
 /// Waits before the next try: as long as the cluster has asked for, and a random time.
@@ -107,8 +109,8 @@ pub(super) async fn keep_current(
             changed = drills.changed() => changed,
         };
         for _ in 0..TRIES_MAX {
-            let Err(requested) = me.copies.sync_trips(&context, me.id).await else { break };
-            pause(requested, &mut rng).await;
+            let Err(error) = me.copies.sync_trips(&context, me.id).await else { break };
+            pause(requested(&error), &mut rng).await;
         }
     }
 }
