@@ -412,7 +412,7 @@ export function showDialog(dialog, stays, escaped) {
     dialog.showModal();
 }
 
-/** Returns how many characters of a text fit into so many bytes. @param {string} text @param {number} bytes */
+/** Returns how many characters fit into so many bytes. @param {string} text @param {number} bytes */
 function fitting(text, bytes) {
     const { read } = new TextEncoder().encodeInto(text, new Uint8Array(bytes));
     return Array.from(text.slice(0, read)).length;

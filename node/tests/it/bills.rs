@@ -330,8 +330,10 @@ async fn only_the_payer_adds_a_late_tip_and_it_reaches_the_driver_once() {
     }
     for _ in 0..2 {
         let tip = it.rider.with_key("tip").post(&path, &amount(200)).await.expect(201).json;
-        let shown =
-            json!({ "payment_id": tip["payment_id"], "amount_minor": 200, "status": "PAID" });
+        let shown = json!({
+            "payment_id": tip["payment_id"], "amount_minor": 200, "status": "PAID",
+            "refunded_minor": 0, "disputed_minor": 0,
+        });
         assert_eq!(it.rider.read(&it.path("/receipt")).await["late_tip"], shown);
     }
     it.rider.post(&path, &amount(100)).await.problem(409, "TIP_CLOSED");

@@ -13,7 +13,7 @@ const WAITING: &str = "/v1/payments/pay_0G04M8G0D2YR0XZ3P34Q367GP7";
 /// The day of all rides.
 const TOTALS: &str = "/v1/daybook/totals?from=2027-01-08&to=2027-01-08";
 
-/// Returns how far a clock must be moved to show the day after the rides. They can then be refunded.
+/// Returns how far to move a clock to the day after the rides, on which they can be refunded.
 pub(super) fn days_ahead() -> i64 {
     const JANUARY_9_2027: i64 = 20_827;
     JANUARY_9_2027 - (now_ms() / DAY_MS).cast_signed()
