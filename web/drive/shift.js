@@ -452,14 +452,26 @@ async function goOnlineAgain() {
     await call('POST', me.path.join('/online'), { body: { automatic: true } });
 }
 
+/** How long a region usually needs to free a driver after an End, and how often the page waits so long. */
+const RELEASE_MS = 1_000;
+const RESTORE_TRIES_MAX = 3;
+
 /** Follows docs/guides/apps/phone-backup.md, "Continue in a new region". */
 async function restore() {
     await runExchange().catch(unlessRetryable);
     uploadAgain();
+    let hasEndedOne = false;
     for (const job of [...shift.dismissed, ...shift.jobs]) {
         const { trip_id } = job.trip;
+        const read = () => call('GET', url('/v1/trips/{id}', { id: trip_id })).catch(unlessRetryable);
         /** @type {Trip | null} */
-        let trip = await call('GET', url('/v1/trips/{id}', { id: trip_id })).catch(unlessRetryable);
+        let trip = await read();
+        // The region refuses a trip while an earlier one is open. It frees the driver just after that ends.
+        for (let tries = 0; !trip && hasEndedOne && tries < RESTORE_TRIES_MAX; tries++) {
+            await sleep(RELEASE_MS);
+            await runExchange().catch(unlessRetryable);
+            trip = await read();
+        }
         if (!trip) {
             if (!isOver(job.trip) || isCashDue(job.trip))
                 say(t('A ride was lost in a failure of our system. Please call the office.'));
@@ -472,6 +484,7 @@ async function restore() {
             trip = (await repeat(step)) ?? trip;
         }
         if (job.cash && isCashDue(trip)) await repeat(job.cash);
+        hasEndedOne ||= trip.transitions.length > known && isOver(trip);
         // If the driver's steps do not end it, as after a rider's cancellation, it returns to the screen.
         if (!isOver(trip)) shift.dismissed = shift.dismissed.filter((other) => other !== job);
         if (hasBegun(job.trip)) await upload(trip_id).catch(unlessRetryable);
